@@ -41,14 +41,22 @@ def declared_targets(
 
     def with_password(target: DiscoveryTarget) -> DiscoveryTarget:
         for other in known:
-            is_same = target.host == other.host or target.called == other.called
-            if (is_same and target.access.user == other.access.user) or (target.own and other.own):
+            if _is_same_login(target, other):
                 password = target.access.sudo_password or other.access.sudo_password
                 access = target.access.model_copy(update={"sudo_password": password})
                 return replace(target, access=access) if password else target
         return target
 
     return tuple(known if named is None else map(with_password, named))
+
+
+def _is_same_login(target: DiscoveryTarget, other: DiscoveryTarget) -> bool:
+    """Return whether two targets are one account. Another port may lead to another machine."""
+    if target.own and other.own:
+        return True
+    is_same_host = target.host == other.host or target.called == other.called
+    access, other_access = target.access, other.access
+    return is_same_host and (access.user, access.port) == (other_access.user, other_access.port)
 
 
 def merge_into_file(file: Path, found: Inventory, declared: Inventory) -> None:

@@ -68,7 +68,9 @@ def change_file(file: Path, content: bytes, changes: Mapping[Keys, object]) -> I
     except (UnsupportedLayoutError, OSError) as error:
         reason = error.strerror if isinstance(error, OSError) else "its layout is not supported"
         lines = "".join(
-            f"\n  {path[-1]}: {format_flow(value)}  # under {'.'.join(path[:-1])}"
+            f"\n  delete {'.'.join(path)}"
+            if value is None
+            else f"\n  {path[-1]}: {format_flow(value)}  # under {'.'.join(path[:-1])}"
             for path, value in changes.items()
         )
         raise UsageError(f"{file} was not changed ({reason}); set this by hand:{lines}") from None

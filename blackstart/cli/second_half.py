@@ -5,8 +5,8 @@
     python -m blackstart.cli.second_half --close DRILL_DIRECTORY
     python -m blackstart.cli.second_half --check INVENTORY
 
-Only blackstart starts it: the first two from the drill's unit, then the next command and the guard.
-It is not armed, and cannot inject a fault.
+Only blackstart starts it. The drill's unit runs the first two forms, a later command runs
+``--close``, and the guard runs ``--check``. It is not armed, and cannot inject a fault.
 """
 
 import json
@@ -174,6 +174,7 @@ def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) 
 
 def close_if_abandoned(directory: Path) -> None:
     """Close and publish a drill whose halves are neither queued nor running. Errors are printed."""
+    is_closing = False
     try:
         checkpoint, leases = read_checkpoint(directory, is_strict=False), machine_directory()
         with _entering_run(checkpoint) as inventory:
@@ -184,7 +185,7 @@ def close_if_abandoned(directory: Path) -> None:
             with hold_site_lock(inventory.site, "closing a reboot drill", SystemClock(), leases):
                 if not (directory / CHECKPOINT).exists():  # the second half has finished
                     return
-                cause = ""
+                cause, is_closing = "", True
                 with suppress(DriverError):  # without its checkpoint, the unit only removes itself
                     units.remove()
                     cause = units.read_error(since=(directory / CHECKPOINT).stat().st_mtime)
@@ -201,7 +202,8 @@ def close_if_abandoned(directory: Path) -> None:
     except Refusal:  # the first half is still running
         return
     except (BlackstartError, OSError, ValueError) as error:
-        if (directory / CHECKPOINT).exists():  # otherwise, the second half has just finished
+        # Without a checkpoint to read, the second half has just finished.
+        if is_closing or (directory / CHECKPOINT).exists():
             echo(f"blackstart: cannot close the reboot drill in {directory}: {error}", err=True)
 
 

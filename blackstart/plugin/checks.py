@@ -105,7 +105,7 @@ class FindingsPlugin:
         if not ended or self._inventory is None or item.get_closest_marker("check") is None:
             return report
         error = call.excinfo.value if call.excinfo else None
-        endings = verified_results(item, error) if is_shipped(item) else [(None, error)]
+        endings = [*verified_results(item, error)] if is_shipped(item) else [(None, error)]
         found = [
             mask_finding(finding_of(item, raised, self._inventory.site, self._names, target))
             for target, raised in endings
@@ -114,7 +114,8 @@ class FindingsPlugin:
         self._ended += 1
         if report.failed:
             self._skip_if_accepted(item, report, found)
-        if report.failed and self._file is None and not item.config.getoption("runxfail"):
+        may_xfail = self._file is None and not item.config.getoption("runxfail")
+        if report.failed and may_xfail and not any(_is_crash(raised) for _, raised in endings):
             self._xfail_if_warning(report, found)
         return report
 
@@ -135,14 +136,15 @@ class FindingsPlugin:
         for finding, told in zip(wrong, reasons, strict=True):
             self._accepted.append(f"{finding.check} [{finding.target}]: {finding.problem}; {told}")
 
-    def _xfail_if_warning(self, report: pytest.TestReport, found: list[Finding]) -> None:
-        """Keep a check from failing the run if ``verify`` would only warn of its findings."""
-        if all(finding.severity is Severity.WARNING for finding in found):
-            warnings = [f"{it.check} [{it.target}]: {it.problem}" for it in found if it.problem]
-            report.outcome, report.wasxfail = (
-                "skipped",
-                printable(f"warning: {'; '.join(warnings)}"),
-            )
+    def _xfail_if_warning(self, report: pytest.TestReport, findings: list[Finding]) -> None:
+        """Mark a failed check as an expected failure if all of its problems are warnings."""
+        problems = [finding for finding in findings if finding.verdict is not Verdict.PASS]
+        if {finding.severity for finding in problems} == {Severity.WARNING}:
+            warnings = [
+                f"{finding.check} [{finding.target}]: {finding.problem}" for finding in problems
+            ]
+            report.outcome = "skipped"
+            report.wasxfail = printable(f"warning: {'; '.join(warnings)}")
             self._warnings += warnings
 
     def _acceptance_reason(self, finding: Finding, today: date) -> str | None:
@@ -233,6 +235,11 @@ def finding_of(
     if isinstance(error, Unproven) and error.because == SUPPRESSED:  # concerns every operation
         fields |= {"severity": Severity.CRITICAL, "harms": (), "touches": (site,)}
     return finding_from_error(error, marker.kwargs if marker else {}, fields)
+
+
+def _is_crash(error: BaseException | None) -> bool:
+    """Return whether a check raised an exception that is not one of its possible results."""
+    return not isinstance(error, AssertionError | BlackstartError | pytest.skip.Exception | None)
 
 
 def finding_from_error(

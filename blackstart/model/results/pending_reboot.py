@@ -11,7 +11,7 @@ MAX_NAMED = 4
 
 
 class PendingReboot(Record):
-    """Why a host should reboot. It is false if there is no reason.
+    """The reasons why a host should reboot. An instance without any is falsy.
 
     Attributes:
         boot_id: The boot in which this was read.

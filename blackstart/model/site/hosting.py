@@ -8,10 +8,9 @@ from collections.abc import Iterable
 from urllib.parse import urlsplit
 
 from blackstart.model.faults.table import kind_of
-from blackstart.model.site.inventory import Service
 from blackstart.model.values.ip_addresses import canonical_address
 lazy from blackstart.model.site.consent_entry import Consent
-lazy from blackstart.model.site.inventory import HostService, Inventory, NameServer
+lazy from blackstart.model.site.inventory import HostService, Inventory, NameServer, Service
 
 
 def running_hosts(inventory: Inventory) -> list[str]:

@@ -255,9 +255,12 @@ def undrilled_faults(history: DrillHistory) -> Mapping[str, str]:
 
 def _remarks_by_label(history: DrillHistory) -> Mapping[str, list[str]]:
     """Return the lines below the table, by label."""
+    running, undrilled = [], undrilled_faults(history)
+    if history.running:  # it may be the first drill of its fault
+        running.append(f"{history.running}; follow it: {blackstart_command('status --wait')}")
+        undrilled = {}
     return {
-        "running": [f"{history.running}; follow it: {blackstart_command('status --wait')}"]
-        * bool(history.running),
+        "running": running,
         "failed": list(_describe_drills_with_verdict(history, Verdict.FAIL)),
         "slower": [
             f"{line.scenario}: {text} ({line.newest_decided_drill.drill})"
@@ -277,8 +280,7 @@ def _remarks_by_label(history: DrillHistory) -> Mapping[str, list[str]]:
             for line in sorted(history.twins, key=lambda it: WORST_FIRST.index(it.verdict))
         ],
         "missed": [f"{it.schedule}, {it.seen:%Y-%m-%d}: {it.why}" for it in history.missed],
-        "never drilled": [f"{name}: {it}" for name, it in undrilled_faults(history).items()]
-        * (not history.running),
+        "never drilled": [f"{name}: {faults}" for name, faults in undrilled.items()],
         "cannot be read": list(history.unreadable),
     }
 

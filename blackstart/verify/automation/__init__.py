@@ -4,7 +4,7 @@
 - ``schedule``, ``schedule_result``: unattended drills (``blackstart schedule``).
 - ``systemd``: the timers that start both.
 - ``outlook``: whether the next run of a schedule would be refused.
-- ``obstacles``: the same, as far as the record tells.
+- ``obstacles``: the refusals that stored results predict, without contacting any host.
 - ``consent_expiry``: which consents end before one of the runs after that.
 - ``notify``, ``message``: notifications through Apprise, and the heartbeat.
 - ``overview``: the lines of ``blackstart status``.

@@ -215,8 +215,10 @@ def _option(pytest_args: Sequence[str], name: str) -> str | None:
 
 
 def with_run_id(pytest_args: Sequence[str]) -> tuple[str, ...]:
-    """Return pytest's arguments with an ID that tells this run's drills from those of others."""
-    return (*pytest_args, *[f"{RUN_ID}={uuid4().hex}"] * (not _option(pytest_args, RUN_ID)))
+    """Return pytest's arguments with a run ID, which identifies the drills of this run."""
+    if _option(pytest_args, RUN_ID):
+        return tuple(pytest_args)
+    return (*pytest_args, f"{RUN_ID}={uuid4().hex}")
 
 
 def list_journal_files(drills: Path) -> frozenset[Path]:

@@ -44,8 +44,8 @@ def overview_lines(status: StoredSiteStatus, inventory_file: Path) -> list[Line]
         text += f"; follow it: {blackstart_command('status --wait')}"
     reboot, others = [*_describe_reboots(status, now)], [*_describe_open(status)]
     timers = [*_describe_timers(status, inventory_file, now)]
-    room = max(MAX_LINES - 1 - len(reboot) - len(others) - len(timers), 1)
-    sections = {"reboot": reboot, "drills": _describe_drills(status, now, room)}
+    max_lines = max(MAX_LINES - 1 - len(reboot) - len(others) - len(timers), 1)
+    sections = {"reboot": reboot, "drills": _describe_drills(status, now, max_lines)}
     sections |= {"open": others, "timers": timers}
     return [
         (headline.word, text, COLOURS[headline.verdict]),
@@ -61,7 +61,7 @@ def _describe_reboots(status: StoredSiteStatus, now: datetime) -> Iterator[str]:
     """Yield a line for each decision, with the nodes that share it."""
     nodes: dict[tuple[str, str], list[str]] = {}
     verify = blackstart_command("verify")
-    if status.history.running:  # its fault is open, and is no finding
+    if status.history.running:  # its open fault would be reported as a blocker
         yield "not while a drill is running"
         return
     drills = {host.name: host.results.get(VerificationMethod.DRILL) for host in status.hosts}
@@ -82,8 +82,8 @@ def _describe_reboots(status: StoredSiteStatus, now: datetime) -> Iterator[str]:
         yield f"{word} for {join_first(names, MAX_NAMED)}: {reason}"
 
 
-def _describe_drills(status: StoredSiteStatus, now: datetime, room: int) -> Sequence[str]:
-    """Return a line for each scenario. If there is no room, the latest passes share one."""
+def _describe_drills(status: StoredSiteStatus, now: datetime, max_lines: int) -> Sequence[str]:
+    """Return a line for each scenario. Passes are condensed to ``max_lines`` lines."""
     failed, passed = [], []
     for line in sorted(status.history.lines, key=lambda line: line.newest_drill.started):
         drill, passed_at = line.reported_drill, line.last_passed_at
@@ -94,10 +94,10 @@ def _describe_drills(status: StoredSiteStatus, now: datetime, room: int) -> Sequ
             word = "REFUSED" if drill.refused else drill.verdict.upper()
             failed.append(f"{line.scenario}: {word} {format_age(drill.started, now)}, {last_pass}")
     lines = [f"{scenario}: passed {age}" for scenario, age in passed]
-    if len(passed) > room:
-        lines[room - 1 :] = [
-            f"{len(passed) - room + 1} {'others' if room > 1 else 'drills'} passed "
-            f"{passed[room - 1][1]} or later; see: {blackstart_command('history')}"
+    if len(passed) > max_lines:
+        lines[max_lines - 1 :] = [
+            f"{len(passed) - max_lines + 1} {'others' if max_lines > 1 else 'drills'} passed "
+            f"{passed[max_lines - 1][1]} or later; see: {blackstart_command('history')}"
         ]
     return [*failed, *lines] or [f"none has ended yet; see: {blackstart_command('drill --plan')}"]
 
@@ -151,7 +151,8 @@ def _describe_schedule(
         return
     scenarios = [*dict.fromkeys(drill.begin_entry.data["scenario"] for drill in drills)]
     text = f"{name}: runs {join_first(scenarios, MAX_NAMED) or 'its drills'} on {format_time(due)}"
-    text += ", if an update awaits a reboot" * (IF_REBOOT_PENDING in schedule.words)
-    yield (
-        text if drills else f"{text}; for its obstacles, see: {blackstart_command('schedule list')}"
-    )
+    if IF_REBOOT_PENDING in schedule.words:
+        text += ", if an update awaits a reboot"
+    if not drills:
+        text += f"; for its obstacles, see: {blackstart_command('schedule list')}"
+    yield text

@@ -181,7 +181,7 @@ class SiteStateStore:
     def _losses(self, host: str, check: str = CAME_BACK) -> list[TrackedFinding]:
         with suppress(UsageError, OSError):  # ``add`` reports it
             findings = read(self._findings_file(host)).findings
-            return [own for own in findings if own.key == (VERIFY, check, host)]
+            return [finding for finding in findings if finding.key == (VERIFY, check, host)]
         return []
 
     def add(
@@ -231,11 +231,13 @@ class SiteStateStore:
             yield self._findings_file(""), evidence
             return
         for host in hosts_with_login(self.inventory):
-            own = [it for it in evidence.findings if it.target == host]
-            of_boots = [
-                it for it in own if it.is_of_twin or it.check in (*LOSS_CHECKS, MONITORS_AGREE)
+            of_host = [finding for finding in evidence.findings if finding.target == host]
+            tracked = [
+                finding
+                for finding in of_host
+                if finding.is_of_twin or finding.check in (*LOSS_CHECKS, MONITORS_AGREE)
             ]
-            yield self._findings_file(host), replace(evidence, findings=of_boots)
+            yield self._findings_file(host), replace(evidence, findings=tracked)
 
     def _share_twin_failures(self, book: FindingStore, host: str, file: Path) -> None:
         """Copy a host's twin findings to the record that ``verify HOST`` reads."""

@@ -240,6 +240,7 @@ def update_memory(file: Path, change: Callable[[StoredHostRecord], StoredHostRec
         for baseline, plain in zip(
             masked.get("updates", ()), content.get("updates", ()), strict=True
         ):
-            baseline["software"] = plain["software"]  # the version of `passwd` is no secret
+            # Masking would treat the version of the package `passwd` as a password.
+            baseline["software"] = plain["software"]
         text = json.dumps({**masked, "format": FORMAT})
         write_private(file, text, verbatim=True)  # its keys are compared with later states

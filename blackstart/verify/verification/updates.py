@@ -97,13 +97,15 @@ class UpdateJudge:
             return baseline.model_copy(update={"services": tuple(sorted(idle))})
         result = self._wait(comparer, present.state)
         losses = [
-            update_causes.with_way_back(it, comparer.causes(it, result)) for it in result.losses
+            update_causes.with_way_back(loss, comparer.causes(loss, result))
+            for loss in result.losses
         ]
+        evidence = [f"updated: {update.text}" for update in updates]
         for item in replace(result, losses=tuple(losses)).brief_results():
             finding = self._finding(item.verdict, item.reason).model_copy(
                 update={
                     "fix": item.problem.fix,
-                    "evidence": (*item.evidence, *(f"updated: {it.text}" for it in updates)),
+                    "evidence": (*item.evidence, *evidence),
                     "items": (item.item,),
                     "services": item.services,
                     "path": item.path,
@@ -193,9 +195,13 @@ class _UpdateComparer:
         losses = [loss for loss in result.confirmed_losses if self._counts(loss, result)]
         journal = self._read_journal(losses)
         unread = (
-            it for it in result.unread if it.part in update_causes.JUDGED_PARTS and not it.final
+            topic
+            for topic in result.unread
+            if topic.part in update_causes.JUDGED_PARTS and not topic.final
         )
-        updated = {service.rpartition(" ")[2] for it in self.updates for service in it.services}
+        updated = {
+            service.rpartition(" ")[2] for update in self.updates for service in update.services
+        }
         ages = {
             key: age_s
             for key, age_s in result.changes.ages.items()
@@ -236,7 +242,9 @@ class _UpdateComparer:
         problem = loss.problem
         if not journal.excuses(problem, result.before):
             return False
-        scripts = (update_causes.was_stopped_by(problem, it, result.after) for it in self.updates)
+        scripts = (
+            update_causes.was_stopped_by(problem, update, result.after) for update in self.updates
+        )
         return problem.key in journal.removals or not any(scripts)
 
 

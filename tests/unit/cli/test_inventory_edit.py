@@ -18,6 +18,7 @@ from click.testing import CliRunner
 from blackstart.cli.discover_merge import add_entries
 from blackstart.cli.inventory import inventory
 from blackstart.cli.inventory_edit import allow
+from blackstart.cli.inventory_file import change_file
 from blackstart.connect.access import SudoLogin
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sudo import SudoSession
@@ -351,3 +352,9 @@ def test_invalid_entry_changes_nothing(file, arguments):
     with pytest.raises(UsageError):
         run(file, *arguments)
     assert file.read_text() == SITE
+
+
+def test_deletion_that_cannot_be_saved_is_described_as_a_deletion(tmp_path):
+    content = b"site: home\ndomain: lan\nnodes: {nas: {address: 192.0.2.10}}\nservices: {web: {}}\n"
+    with pytest.raises(UsageError, match=r"by hand:\n  delete services\.web$"):
+        change_file(tmp_path / "missing/home.yaml", content, {("services", "web"): None})

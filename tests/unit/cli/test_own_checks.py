@@ -310,3 +310,12 @@ def test_check_fails_plain_pytest_only_if_it_would_block_verify(folder, severity
     result = inline_pytest.run(folder, "--inventory", "lab.yaml", "checks", "--shipped=none")
     assert result.ret == exit_code
     result.stdout.fnmatch_lines(["*the printer is out of paper*"])
+
+
+def test_warning_check_that_crashes_fails_plain_pytest(folder):
+    folder.path.joinpath("checks/test_mine.py").write_text(
+        "import pytest\n@pytest.mark.claim(severity='warning')\n"
+        "def test_paper():\n    {}['tray']\ndef test_ink(): ...\n"
+    )
+    result = inline_pytest.run(folder, "--inventory", "lab.yaml", "checks", "--shipped=none")
+    result.assert_outcomes(failed=1, passed=1)

@@ -2,6 +2,7 @@
 
 import errno
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -108,3 +109,14 @@ def test_stored_drill_needs_no_such_message(drill, sent):
 def test_checkpoint_of_another_version_can_still_close_its_drill(drill):
     add_unknown_key(drill)
     assert read_checkpoint(drill, is_strict=False).node == "pve1"
+
+
+def test_error_after_an_abandoned_drill_was_closed_is_printed(drill, monkeypatch, capsys):
+    units = Mock(is_pending=lambda: False, read_error=lambda since: "")
+    monkeypatch.setattr(second_half, "RebootUnits", lambda *_: units)
+    monkeypatch.setattr(second_half, "unregister_closed_drills", lambda *_: fill_disk(drill))
+
+    second_half.main(["--close", str(drill)])
+
+    assert not (drill / CHECKPOINT).exists()
+    assert "No space left" in capsys.readouterr().err

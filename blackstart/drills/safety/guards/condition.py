@@ -191,8 +191,10 @@ class SiteHealthyGuard:
 
 def _compose_problems(request: SafetyGuardContext) -> Iterator[str]:
     """Yield what would leave a declared Compose project unproven after the fault."""
+    if request.site.twin:
+        return
     inventory = request.site.inventory
-    for name, facts in () if request.site.twin else request.facts.compose.items():
+    for name, facts in request.facts.compose.items():
         project, containers = inventory.compose[name], facts.containers.value
         if containers is None:
             yield f"the containers of {name} could not be read ({facts.containers.error})"

@@ -180,7 +180,8 @@ def _read_one_login(lines: Lines) -> SshLoginAfterReboot:
             login.config[key].append(value)
         else:
             raise UnexpectedOutputError.quoting(line)
-    if not login.config or not ("listenaddress" in login.config or "socket" in login.flags):
+    has_listener = "listenaddress" in login.config or "socket" in login.flags
+    if not (login.config and has_listener):
         raise UnexpectedOutputError("sshd -T printed no listenaddress, so it was not understood")
     obstacles = tuple(
         SshLoginObstacle(problem=it, setting=key) for it, key in _login_obstacles(login)

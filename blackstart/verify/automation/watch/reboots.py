@@ -85,11 +85,11 @@ class RebootDetector(BaseModel):
                 self.rejections[host] += 1
             elif host in boots:
                 del self.rejections[host]
-        new = [it for host, it in boots.items() if not memories[host].has_judged(it)]
+        new = [boot for host, boot in boots.items() if not memories[host].has_judged(boot)]
         now = datetime.now(UTC)
         if len(boots) < len(reads) and all(now - it.at < OTHERS_WITHIN for it in new):
             return False
-        self.runs.update(it.id for it in new)
+        self.runs.update(boot.id for boot in new)
         due = [
             f"{host} {good.confirm_at}"
             for host in boots

@@ -210,3 +210,9 @@ def test_merge_uses_the_stored_sudo_password_of_the_same_login(host, user, passw
     named = DiscoveryTarget("192.0.2.10", "192.0.2.10", SshAccess(user=user))
     (target,) = discover_merge.declared_targets(load(host.file), [named])
     assert target.access.sudo_password == password
+
+
+def test_merge_does_not_send_the_stored_sudo_password_to_another_port(host):
+    named = DiscoveryTarget("192.0.2.10", "192.0.2.10", SshAccess(user="anna", port=2222))
+    (target,) = discover_merge.declared_targets(load(host.file), [named])
+    assert target.access.sudo_password is None

@@ -16,7 +16,7 @@ def page_doubts(
 ) -> Iterator[StateRegression]:
     """Yield a doubt for each page that needs a public server, or whose status or redirect changed.
 
-    Other content is no sign of a loss: a page may show the time, or a weather report.
+    Other changes of content are ignored, because a page may show the time, or a weather report.
     """
     for problem in differences:
         if problem.part == "answers" and problem.fix and not problem.subject.endswith("#page"):
