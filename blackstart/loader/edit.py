@@ -101,7 +101,7 @@ def _edit(text: str, path: Keys, value: object) -> str:
             entry = f"{format_flow(key)}: {format_flow(added)}"
             if rest and not node.event.flow_style:  # a new section gets a line for each entry
                 entry = f"{format_flow(key)}:\n  {format_flow(added)[1:-1]}"
-            elif node is root and isinstance(added, list) and not node.event.flow_style:
+            elif node is root and isinstance(added, list) and added and not node.event.flow_style:
                 entry = "\n  - ".join([f"{format_flow(key)}:", *map(format_flow, added)])
             return _append(text, node, [entry])
         node = node.values[list(node.data).index(key)]

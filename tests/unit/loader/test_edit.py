@@ -4,7 +4,7 @@ import io
 from copy import deepcopy
 
 import pytest
-from hypothesis import assume, given, settings
+from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
@@ -95,6 +95,7 @@ def documents(draw):
 @pytest.mark.extended
 @settings(deadline=None)
 @given(documents(), st.lists(KEYS, min_size=1, max_size=3), VALUES)
+@example("# first\nb: x\n# last\n", ["a"], [])
 def test_only_the_value_changes_in_any_layout(text, path, value):
     parent = expected = deepcopy(read_yaml(text).data)
     for key in path[:-1]:
