@@ -82,7 +82,7 @@ def main() -> None:
     programs.to_path()
     with (
         tempfile.TemporaryDirectory() as scratch,
-        debian_host(Path(scratch), ["docker.io"]) as host,
+        debian_host(Path(scratch), ["docker.io", "docker-cli"]) as host,
     ):
         host.console(SETUP).check()
         for _ in range(options.rounds + 1):

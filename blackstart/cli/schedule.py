@@ -141,10 +141,10 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
         raise UsageError(f"invalid schedule: {problems}") from error
     except ValueError as error:
         raise UsageError(f"invalid schedule: {error}") from error
-    if not systemd.is_running():
+    if obstacle := systemd.find_timer_obstacle():
         reject_environment_secrets(inventory)
         line = cron_command(new.directory, new.drill_command(sys.executable))
-        raise UsageError(f"this machine does not run systemd; use this in cron or CI: {line}")
+        raise UsageError(f"{obstacle}; use this in cron or CI: {line}")
     systemd.next_elapse(calendar, datetime.now(UTC))  # rejects an invalid calendar
     runs = list(islice(drill_times(new), CHECKED_RUNS))
     _reject_frequent_outages(new, runs)
@@ -191,7 +191,8 @@ def _describe_outlook(stored: DrillSchedule, *, with_notes: bool = True) -> str:
         outlook, summary = DrillPrecheckResult(), f"was not checked, because {error}"
     refusals = dict.fromkeys(obstacle.text for obstacle in outlook.obstacles)
     warnings = [obstacle.text for obstacle in outlook.later_obstacles]
-    warnings += filter(None, [systemd.logout_warning()])
+    by_cron = stored.directory, stored.drill_command(sys.executable)
+    warnings += filter(None, [systemd.logout_warning(), systemd.update_warning(*by_cron)])
     notes = [*outlook.notes]
     with suppress(UsageError):  # an invalid inventory is among the obstacles
         inventory = load(Path(stored.inventory))

@@ -126,9 +126,9 @@ def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
     command = _build_run_command(file, calendar, twin)
     reject_environment_secrets(inventory)
     _check_destinations(inventory)
-    if not systemd.is_running():
+    if obstacle := systemd.find_timer_obstacle():
         raise UsageError(
-            f"this machine does not run systemd; use {blackstart_command('watch serve')}, "
+            f"{obstacle}; use {blackstart_command('watch serve')}, "
             f"or have cron run this at {calendar}: {cron_command(str(Path.cwd()), command)}"
         )
     _enter_watch_directory(inventory.site)
@@ -143,7 +143,7 @@ def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
         f"{watch_unit(inventory.site)}.timer; results are stored in {site_path('').absolute()}",
     )
     _print("page", str(publish.status_page_file(inventory).absolute()))
-    if warning := systemd.logout_warning():
+    if warning := systemd.logout_warning() or systemd.update_warning(str(Path.cwd()), command):
         _print("note", warning)
     if inventory.notify is None or not inventory.notify.to:
         _print("note", "no notifications will be sent: add `notify:` to the inventory")

@@ -19,6 +19,7 @@ from blackstart.pace import paced
 from blackstart.runtime.redaction import mask
 
 ATTEMPTS, PAUSE_S = 3, 5.0
+MAX_REDIRECTS = 3
 REQUEST_TIMEOUT_S = paced(20.0)
 TOTAL_TIMEOUT_S = ATTEMPTS * (REQUEST_TIMEOUT_S + PAUSE_S) + paced(30.0)
 """The timeout for all deliveries together, including their retries."""
@@ -74,37 +75,50 @@ def _send_to_url(url: str, title: str, body: str, good: bool) -> None:
         if service.overflow_mode == apprise.OverflowMode.UPSTREAM:
             service.overflow_mode = apprise.OverflowMode.TRUNCATE
     kind = apprise.NotifyType.SUCCESS if good else apprise.NotifyType.FAILURE
-    _retry_until_true(
-        lambda: bool(
-            sender.notify(
-                title=title,
-                body=body or title,
-                notify_type=kind,
-                body_format=apprise.NotifyFormat.TEXT,
-            )
-        )
+    deliver = partial(
+        sender.notify,
+        title=title,
+        body=body or title,
+        notify_type=kind,
+        body_format=apprise.NotifyFormat.TEXT,
     )
+    _retry(lambda: None if deliver() else "")
 
 
 def _ping_monitor(url: str) -> None:
-    def request_succeeds() -> bool:
+    def request_error() -> str | None:
         try:
-            return httpx.get(url, timeout=REQUEST_TIMEOUT_S).is_success
+            response = _get_from_same_host(url)
         except httpx.InvalidURL as error:
             raise Rejected("the heartbeat URL is not a valid URL") from error
-        except httpx.HTTPError:
-            return False
+        except httpx.HTTPError as error:
+            return type(error).__name__  # its text may contain the URL
+        return None if response.is_success else f"HTTP status {response.status_code}"
 
-    _retry_until_true(request_succeeds)
+    _retry(request_error)
 
 
-def _retry_until_true(attempt: Callable[[], bool]) -> None:
-    """Call ``attempt`` until it returns true. Raises ``Rejected`` if it never does."""
+def _get_from_same_host(url: str) -> httpx.Response:
+    """Request a URL, following only redirects that keep its secret path with its host."""
+    with httpx.Client(timeout=REQUEST_TIMEOUT_S) as client:
+        response = client.get(url)
+        for _ in range(MAX_REDIRECTS):
+            request, previous = response.next_request, response.url
+            if request is None or request.url.host != previous.host:
+                break
+            if previous.scheme == "https" != request.url.scheme:
+                break
+            response = client.send(request)
+        return response
+
+
+def _retry(attempt: Callable[[], str | None]) -> None:
+    """Call ``attempt`` until it returns ``None`` instead of an error. Raises ``Rejected``."""
     retrying = Retrying(
-        retry=retry_if_result(lambda done: not done),
+        retry=retry_if_result(lambda error: error is not None),
         stop=stop_after_attempt(ATTEMPTS),
         wait=wait_fixed(PAUSE_S),
-        retry_error_callback=lambda _: False,
+        retry_error_callback=lambda state: state.outcome and state.outcome.result(),
     )
-    if not retrying(attempt):
-        raise Rejected(f"delivery failed after {ATTEMPTS} attempts")
+    if (error := retrying(attempt)) is not None:
+        raise Rejected(f"delivery failed after {ATTEMPTS} attempts{error and f' ({error})'}")

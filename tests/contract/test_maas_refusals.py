@@ -210,7 +210,7 @@ def test_an_administrators_empty_list_is_an_answer(
 
 
 class TestVersions:
-    """3.4 to 3.7, by what they say and by what they have."""
+    """3.4 and later, by what they say and by what they have."""
 
     GONE = Reply(404, "Not Found", b"Unknown API endpoint: /MAAS/api/2.0/reservedips/.")
 
@@ -229,7 +229,9 @@ class TestVersions:
             "ipaddress",
         }
 
-    @pytest.mark.parametrize("text", ["3.6.0", "3.6.1-17585-g.1b2c3d4e5", "3.7.0~rc1"])
+    @pytest.mark.parametrize(
+        "text", ["3.6.0", "3.6.1-17585-g.1b2c3d4e5", "3.7.0~rc1", "3.8.1", "3.10.0"]
+    )
     def test_from_3_6_reserved_ips_must_be_there(
         self, text: str, server: Server, authority: Authority, replay: Replay
     ) -> None:
@@ -238,7 +240,18 @@ class TestVersions:
         replay.instead["GET reservedips/"] = self.GONE
         assert "404 Unknown API endpoint" in str(observe(server, authority).reservations.error)
 
-    @pytest.mark.parametrize("text", ["3.3.2", "3.8.0", "2.9", "None", "", "30.5"])
+    @pytest.mark.parametrize("text", ["3.8.1", "4.0.0a1"])
+    def test_newer_series_is_unproven_only_where_a_response_is_not_understood(
+        self, text, server, authority, replay
+    ):
+        """By its source, 3.8 has the fields of 3.6, and logs no event for an import."""
+        replay.instead["GET version/"] = edited("version", version=text)
+        replay.instead["GET events/?op=query"] = Reply(body=b'{"count": 0, "events": []}')
+        assert unknown(observe(server, authority)) == set()
+        replay.instead["GET rackcontrollers/"] = Reply(body=b'{"items": []}')
+        assert unknown(observe(server, authority)) == {"racks"}
+
+    @pytest.mark.parametrize("text", ["3.3.2", "2.9", "None", ""])
     def test_another_is_not_known_and_is_asked_what_it_has(
         self, text: str, server: Server, authority: Authority, replay: Replay
     ) -> None:

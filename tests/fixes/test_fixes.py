@@ -5,6 +5,7 @@ import pytest
 from tests.fixes.runner import GroupRunner
 from tests.fixes.tables import all_groups
 from tests.support.machines.debian.host import debian_host
+from tests.support.machines.debian.image import DEBIAN_12, DEBIAN_13
 
 GROUPS = [
     pytest.param(group, id=group.name, marks=[pytest.mark.network_fixes] if group.network else [])
@@ -14,7 +15,8 @@ GROUPS = [
 
 @pytest.mark.parametrize("group", GROUPS)
 def test_group(group, tmp_path):
-    with debian_host(tmp_path, group.packages) as host:
+    release = DEBIAN_13 if group.network else DEBIAN_12
+    with debian_host(tmp_path, group.packages, release) as host:
         problems = GroupRunner(host, group).run()
     if problems:
         logs = f"See commands.log, console.log and disk/journal.log in {tmp_path}"

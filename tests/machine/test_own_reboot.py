@@ -218,8 +218,9 @@ def test_power_loss_instead_of_the_shutdown_is_unproven(host):
             "'*) exec /bin/findmnt \"$@\" ;; esac' | install /dev/stdin /usr/local/bin/findmnt",
             "is encrypted until its owner logs in",
         ),
+        ("mount --bind -o ro /etc/systemd/system /etc/systemd/system", "is read-only"),
     ],
-    ids=["env-secret", "volatile-directory", "disk-passphrase", "encrypted-directory"],
+    ids=["env-secret", "volatile-directory", "disk-passphrase", "encrypted-directory", "read-only"],
 )
 def test_reboot_is_refused_if_the_second_half_could_not_run(host, change, reason):
     host.console(change).check()

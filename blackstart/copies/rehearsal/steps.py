@@ -181,7 +181,7 @@ class RestoreGuestStep(FaultStep):
             f"--description {self.mark} --onboot 0 --protection 0{cards}"
         )
         return (
-            f"mkdir -p {CLAIMS} && : >{log} && sync {log} {CLAIMS} && systemd-run --quiet "
+            f"mkdir -p {CLAIMS} && : >{log} && sync -f {CLAIMS} && systemd-run --quiet "
             f"--collect --unit={self._undo_step.restore_unit_name} "
             f"--property=RuntimeMaxSec={RESTORE_BOUND_S} "
             f"sh -c '{restore} >>{log} 2>&1 || echo {NOT_RESTORED} >>{log}'"

@@ -61,7 +61,7 @@ def list_running_guests(
     found: list[tuple[Tool, GuestId, dict[str, str]]] = []
     for line in result.stdout.splitlines():
         first, _, rest = line.partition(" ")
-        if first in TOOLS or first.startswith("virsh:/"):
+        if first.partition(":/")[0] in TOOLS:
             found.append((first, int(rest) if rest.isdigit() else rest, {}))
         else:
             found[-1][2][first.rstrip(":")] = rest

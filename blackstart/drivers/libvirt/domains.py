@@ -172,7 +172,7 @@ _USED = re.compile(r"\s*<source (network|pool)='([^']*)'.*")
 
 @cache
 def _build_sections(connection: LibvirtConnection) -> tuple[ScriptSection, ...]:
-    virsh, of_containers = connection.virsh, connection == LXC
+    virsh, of_containers = connection.virsh, connection.driver == "lxc"
     start = f"{connection.has_started}\n{_SH('every', VIRSH=virsh)}"
     drives = f"{TREES}\n{_SH('file_systems')}" if of_containers else f"{_DRIVES}\n"
     networks = start + _SH("networks", VIRSH=virsh)
@@ -254,7 +254,8 @@ def parse_domain_facts(
     return LibvirtFacts(
         domains=_parse_domains(f"{source} dominfo", answers["domains"]),
         disks=_parse_disks(
-            f"{source} {'dumpxml' if connection == LXC else 'domblklist'}", answers["disks"]
+            f"{source} {'dumpxml' if connection.driver == 'lxc' else 'domblklist'}",
+            answers["disks"],
         ),
         needed=_parse_networks_and_pools(
             f"{source} net-info, pool-info, dumpxml", answers["needed"]

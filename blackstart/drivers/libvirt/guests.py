@@ -168,7 +168,7 @@ def _build_sections(connection: LibvirtConnection) -> tuple[ScriptSection, ...]:
         return f"{connection.has_started}\nexec {connection.virsh} {question}"
 
     disks = virsh_script('domblklist --inactive --details "$1"')
-    if connection == LXC:
+    if connection.driver == "lxc":
         asked = f'text=$({connection.virsh} dumpxml --inactive "$1") || exit 1'
         disks = f'{connection.has_started}\n{TREES}\n{asked}\necho Type\necho "$text" | trees'
     return (

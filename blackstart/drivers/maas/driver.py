@@ -1,4 +1,4 @@
-"""The ``IpamProtocol`` and ``ImageImportControl`` for MAAS 3.4 to 3.7.
+"""The ``IpamProtocol`` and ``ImageImportControl`` for MAAS 3.4 and later.
 
 Pitfalls of this API:
 
@@ -35,7 +35,7 @@ OBSERVE_S = paced(30.0)
 EVENTS = 100
 """How many of the newest events are read; MAAS returns at most 1000."""
 IMPORT_BEGAN = "Started importing"
-"""The event text that MAAS logs once an image import has reached its sources."""
+"""The event that MAAS logs, up to 3.7, once an image import has reached its sources."""
 WITHOUT_RESERVED_IPS = ("3.4", "3.5")
 NO_ADMINISTRATOR = (
     "the API key does not belong to an administrator, and MAAS silently omits what "
@@ -131,7 +131,8 @@ class MaasDriver:
     def is_importing(self) -> bool:
         """Return whether MAAS reports a running import. Raises ``DriverError``.
 
-        MAAS tests a database lock, which a poll may never find held.
+        Up to 3.7, MAAS tests a database lock, which a poll may never find held. Later versions
+        report the state of the import's workflow.
         """
         return responses.parse_boolean(self._api.get("boot-resources/", op="is_importing"))
 

@@ -28,7 +28,7 @@ from blackstart.model.network.maas_facts import (
     ReservationKind,
 )
 
-SERIES = ("3.4", "3.5", "3.6", "3.7")
+OLDEST_SERIES = (3, 4)
 
 Json = Mapping[str, Any]
 
@@ -63,14 +63,18 @@ def require_object_list(answer: object) -> list[Json]:
 
 @reject_malformed
 def parse_version(answer: Json) -> MaasVersion:
-    """Parse ``version/``. Raises ``Rejected`` for an unsupported release series."""
+    """Parse ``version/``. Raises ``Rejected`` for a series that is too old.
+
+    Any newer series is tried: each parser rejects a response that it does not understand.
+    """
     text = str(answer["version"])
-    match = re.match(r"(\d+\.\d+)\b", text)
+    match = re.match(r"(\d+)\.(\d+)\b", text)
     if match is None:
         raise Rejected(f"MAAS reports no valid version: {text!r}")
-    if match[1] not in SERIES:
-        raise Rejected(f"MAAS {text} is not supported (supported: {', '.join(SERIES)})")
-    return MaasVersion(text=text, series=match[1])
+    if (int(match[1]), int(match[2])) < OLDEST_SERIES:
+        oldest = ".".join(map(str, OLDEST_SERIES))
+        raise Rejected(f"MAAS {text} is not supported (supported: {oldest} and later)")
+    return MaasVersion(text=text, series=match[0])
 
 
 @reject_malformed

@@ -16,7 +16,8 @@ NETWORKED = frozenset({"nfs", "cifs", "smb2"})
 """What ``stat -f -c %T`` prints for NFS and SMB, whatever their versions."""
 PORTS = {"nfs": 2049, "smb": 445}
 KILLED = 137
-"""Exit code of timeout(1) when it had to kill: 128 + SIGKILL."""
+TIMED_OUT = frozenset({KILLED, 124})
+"""Exit codes of timeout(1) when it had to kill: GNU's is 128 + SIGKILL, and that of uutils 124."""
 MISSING = ".blackstart-$$"
 """A new file name for each probe, because the client caches which names do not exist."""
 NOT_ASKED = frozenset({125, 126, 127})
@@ -52,12 +53,12 @@ class MountProbeResult:
 def mount_probe_command(path: str, bound_s: int) -> str:
     """Return a shell command that tests whether a mount responds within ``bound_s`` seconds.
 
-    On a timeout, timeout(1) is killed along with its child; ``exit $?`` turns that into an exit
-    status.
+    Each step is the direct child of a timeout(1), because that of uutils kills no grandchild.
+    GNU's is killed along with its child; ``exit $?`` turns that into an exit status.
     """
-    look = f'stat -f -c %T -- "$1" || exit; {wait_for_open_command("$1")}'
-    asked = f"timeout -s KILL {bound_s} sh -c {shlex.quote(look)} sh {shlex.quote(path)}"
-    return f"export LC_ALL=C; {asked}; exit $?"
+    limit, directory = f"timeout -s KILL {bound_s}", shlex.quote(path)
+    open_file = f"sh -c {shlex.quote(wait_for_open_command('$1'))} sh {directory}"
+    return f"export LC_ALL=C; {limit} stat -f -c %T -- {directory} && {limit} {open_file}; exit $?"
 
 
 def wait_for_open_command(directory: str) -> str:
@@ -71,7 +72,7 @@ def parse_mount_probe(
     """Parse the result of a mount probe; return ``None`` if the host could not run the probe."""
     if exit_code in NOT_ASKED:
         return None
-    if exit_code == KILLED:
+    if exit_code in TIMED_OUT:
         return MountProbeResult(MountState.HANGS, f"no answer within {bound_s} s")
     said = stderr.strip().rpartition(": ")[2]
     if exit_code != 0 and said == _NO_DEVICE:

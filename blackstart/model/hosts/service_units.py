@@ -10,6 +10,7 @@ MAAS_DEB_UNITS = (
     MAAS_AGENT,
     *("named.service", "maas-http.service", "maas-proxy.service", "maas-syslog.service"),
     *("maas-temporal.service", "maas-temporal-worker.service", "maas-apiserver.service"),
+    "maas-openfga.service",
     *MAAS_CONTROLLERS,
 )
 """The units of MAAS's deb packages. The controllers are last, because they start the others."""

@@ -22,7 +22,8 @@ from blackstart.model.hypervisors.incus_guests import INCUS
 from blackstart.model.hypervisors.libvirt_guests import (
     LIBVIRT,
     LIBVIRT_LXC,
-    SOCKET_URI,
+    LXC,
+    QEMU,
     connection_for,
     libvirt_hypervisor,
 )
@@ -53,8 +54,10 @@ TOOLS: dict[Tool, GuestCliTool] = {tool.name: tool for row in ROWS for tool in r
 
 def find_tool(name: Tool) -> GuestCliTool:
     """Return the tool that a journal names. Raises ``KeyError`` for an unknown name."""
-    if name.startswith("virsh:"):
-        return hypervisor("libvirt", name.replace("virsh:", SOCKET_URI, 1)).tools[0]
+    program, _, socket = name.partition(":")
+    if socket:
+        connection = {"virsh": QEMU, "virsh-lxc": LXC}[program]
+        return libvirt_hypervisor(connection.at_socket(socket)).tools[0]
     return TOOLS[name]
 
 

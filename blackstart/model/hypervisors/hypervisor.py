@@ -16,7 +16,7 @@ lazy from blackstart.model.values.shell import to_shell
 
 Api = Literal["proxmox", "libvirt", "incus"]
 SOCKET_PATH = r"(/[A-Za-z0-9_][A-Za-z0-9._-]*)+"
-Tool = Annotated[str, Field(pattern=rf"^(qm|pct|virsh|virsh-lxc|incus|virsh:{SOCKET_PATH})$")]
+Tool = Annotated[str, Field(pattern=rf"^(qm|pct|incus|virsh(-lxc)?(:{SOCKET_PATH})?)$")]
 """The name of a tool in journals. ``virsh:PATH`` connects to QEMU's driver through that socket."""
 Kind = Literal["qemu", "lxc"]
 Vmid = Annotated[int, Field(ge=100, le=999_999_999)]

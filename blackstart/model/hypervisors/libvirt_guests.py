@@ -11,18 +11,18 @@ from pydantic import AfterValidator
 
 from blackstart.model.hypervisors.hypervisor import SOCKET_PATH, GuestCliTool, HypervisorKind
 
-SOCKET_URI = "qemu+unix:///system?socket="
-"""Begins the URI of QEMU's driver at a socket other than the default one."""
 TRUENAS_SOCKET = "/run/truenas_libvirt/libvirt-sock"
-TRUENAS_URI = SOCKET_URI + TRUENAS_SOCKET
-_SOCKET_URI = re.compile(rf"qemu(?:\+unix)?:///system\?socket=({SOCKET_PATH})")
+TRUENAS_URI, TRUENAS_LXC_URI = (
+    f"{driver}+unix:///system?socket={TRUENAS_SOCKET}" for driver in ("qemu", "lxc")
+)
+_SOCKET_URI = re.compile(rf"(qemu|lxc)(?:\+unix)?:///system\?socket=({SOCKET_PATH})")
 
 
 def _validate_uri(uri: str) -> str:
     if uri not in CONNECTIONS and not _SOCKET_URI.fullmatch(uri):
         raise ValueError(
-            f"{uri!r} is not a local connection of libvirt; write qemu:///system, lxc:///system "
-            f"or {SOCKET_URI}PATH"
+            f"{uri!r} is not a local connection of libvirt; write qemu:///system or "
+            "lxc:///system, and add ?socket=PATH for another socket"
         )
     return uri
 
@@ -57,6 +57,12 @@ class LibvirtConnection:
     driver: Literal["qemu", "lxc"]
     socket: str = ""
     """The daemon's socket, if it is not the default one."""
+
+    def at_socket(self, socket: str) -> LibvirtConnection:
+        """Return the connection to the same driver at a socket other than the default one."""
+        return LibvirtConnection(
+            f"{self.driver}+unix:///system?socket={socket}", self.driver, socket
+        )
 
     @property
     def is_truenas(self) -> bool:
@@ -111,16 +117,16 @@ CONNECTIONS: Mapping[LibvirtUri, LibvirtConnection] = {it.uri: it for it in (QEM
 def connection_for(uri: str | None) -> LibvirtConnection:
     """Return the connection for a ``libvirt_uri:``; that of QEMU's driver by default."""
     if match := _SOCKET_URI.fullmatch(uri or ""):
-        return LibvirtConnection(SOCKET_URI + match[1], "qemu", match[1])
+        return CONNECTIONS[f"{match[1]}:///system"].at_socket(match[2])
     return CONNECTIONS.get(uri or "", QEMU)
 
 
 def _build_virsh_tool(connection: LibvirtConnection) -> GuestCliTool:
     name, agent = "virsh", "a channel `org.qemu.guest_agent.0`"
-    if connection == LXC:
+    if connection.driver == "lxc":
         name, agent = "virsh-lxc", "in a container, systemd"
-    elif connection.socket:
-        name = f"virsh:{connection.socket}"
+    if connection.socket:
+        name += f":{connection.socket}"
     virsh = connection.virsh
     domains = f"$({virsh} list --all --uuid)"
     return GuestCliTool(

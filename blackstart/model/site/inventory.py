@@ -82,7 +82,7 @@ class Hosted(InventorySection):
 
 
 class Maas(Hosted):
-    """Access to the MAAS API (3.4 to 3.7), to compare its reservations with the inventory."""
+    """Access to the MAAS API (3.4 or later), to compare its reservations with the inventory."""
 
     url: str
     """The URL of MAAS, as ``https://ADDRESS[:PORT]/MAAS``."""
@@ -308,7 +308,7 @@ class Node(InventorySection):
     says; libvirt and Incus are reached over ssh."""
     libvirt_uri: LibvirtUri | None = None
     """The libvirt connection to use instead of ``qemu:///system``: ``lxc:///system`` for
-    containers, or ``qemu+unix:///system?socket=PATH`` for another socket."""
+    containers. Add ``?socket=PATH`` to either for another socket."""
     fingerprint: Fingerprint | None = None
     """The SHA-256 fingerprint of this node's API certificate; overrides ``proxmox.fingerprint``."""
     ssh: Ssh | None = None

@@ -17,7 +17,12 @@ from blackstart.model.hypervisors.guest_address import (
 )
 from blackstart.model.hypervisors.guest_ids import hypervisor_of, proxmox_cluster_members
 from blackstart.model.hypervisors.guest_tools import HypervisorKind, hypervisor
-from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS, TRUENAS_URI, connection_for
+from blackstart.model.hypervisors.libvirt_guests import (
+    CONNECTIONS,
+    TRUENAS_LXC_URI,
+    TRUENAS_URI,
+    connection_for,
+)
 from blackstart.model.network.address_map import guest_nics
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.model.results.cause import FindingRootCause
@@ -103,8 +108,9 @@ def _detect_hypervisor(
     workloads = UndeclaredHostWorkloads(api=declared.api, libvirt_uri=declared.libvirt_uri)
     if workloads.api is None and "proxmox" in kinds:
         workloads = UndeclaredHostWorkloads(api="proxmox")
-    elif (workloads.api, workloads.libvirt_uri) == ("libvirt", None) and TRUENAS_URI in kinds:
-        workloads = UndeclaredHostWorkloads(api="libvirt", libvirt_uri=TRUENAS_URI)
+    elif (workloads.api, workloads.libvirt_uri) == ("libvirt", None):
+        uri = next(filter(kinds.__contains__, (TRUENAS_URI, TRUENAS_LXC_URI)), None)
+        workloads = UndeclaredHostWorkloads(api="libvirt", libvirt_uri=uri)
     gaps: list[FindingRootCause] = []
     for row, candidate in dict(_candidate_hypervisors(workloads, kinds)).items():
         is_own = workloads.api is not None and row == hypervisor(
@@ -131,8 +137,9 @@ def _candidate_hypervisors(
     """Yield the hypervisors to query over ssh, the declared one first."""
     if own.api in OVER_SSH:
         yield hypervisor(own.api, own.libvirt_uri), own
-    for uri in filter(kinds.__contains__, (*CONNECTIONS, TRUENAS_URI)):
-        if connection_for(own.libvirt_uri).socket and connection_for(uri).driver == "qemu":
+    declared = connection_for(own.libvirt_uri)
+    for uri in filter(kinds.__contains__, (*CONNECTIONS, TRUENAS_URI, TRUENAS_LXC_URI)):
+        if declared.socket and connection_for(uri).driver == declared.driver:
             continue  # these are the files of the domains behind that socket
         yield hypervisor("libvirt", uri), UndeclaredHostWorkloads(api="libvirt", libvirt_uri=uri)
     for api in OVER_SSH:

@@ -140,7 +140,7 @@ def format_service(schedule: DrillSchedule, python: str, state: str = "") -> str
     systemd sends SIGTERM only to the main process, so that the drill can revert its faults.
     ``state`` is the directory of locks and halts, if it is not the default one.
     """
-    program = quote_unit_word(python)
+    command = [python, "-P", "-m", "blackstart", "schedule", "run", schedule.name, "--timed"]
     environment = f"Environment={quote_unit_word(f'BLACKSTART_STATE={state}')}\n" if state else ""
     return f"""\
 # Written by blackstart schedule add. To remove it: blackstart schedule remove {schedule.name}
@@ -152,7 +152,7 @@ Wants=network-online.target
 [Service]
 Type=oneshot
 WorkingDirectory={escape_specifiers(schedule.directory)}
-{environment}ExecStart={program} -P -m blackstart schedule run {schedule.name} --timed
+{environment}{systemd.format_start(command)}
 KillMode=mixed
 TimeoutStopSec={STOP_TIMEOUT_S}
 

@@ -8,13 +8,14 @@ import pwd
 import re
 import shlex
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.linux.systemd import escape_specifiers, parse_properties
+from blackstart.linux.systemd import escape_specifiers, parse_properties, quote_argument
+from blackstart.model.hosts.units import TRUENAS_MIDDLEWARE_UNIT
 from blackstart.model.repairs.units import enable_linger
 from blackstart.pace import paced
 from blackstart.runtime.failures import describe_failure
@@ -22,6 +23,7 @@ from blackstart.runtime.failures import describe_failure
 TIMEOUT_S = paced(30.0)
 RUNTIME_DIRECTORY = Path("/run/systemd/system")
 """This directory exists only if systemd is running (sd_booted(3))."""
+PACKAGED_UNITS = Path("/usr/lib/systemd/system")
 LINGER_DIRECTORY = Path("/var/lib/systemd/linger")
 """Has a file for each user whose service manager runs without a login."""
 
@@ -29,6 +31,26 @@ LINGER_DIRECTORY = Path("/var/lib/systemd/linger")
 def is_running() -> bool:
     """Return whether systemd manages this machine."""
     return RUNTIME_DIRECTORY.is_dir()
+
+
+def find_timer_obstacle() -> str:
+    """Return why no timer can be installed on this machine, or else an empty string."""
+    if not is_running():
+        return "this machine does not run systemd"
+    directory = unit_directory()
+    existing = next(path for path in (directory, *directory.parents) if os.path.lexists(path))
+    return "" if os.access(existing, os.W_OK) else f"{existing} is read-only"
+
+
+def update_warning(directory: str, command: Sequence[str]) -> str:
+    """Return a warning if system updates delete the timers; ``command`` does a timer's work."""
+    if os.geteuid() != 0 or not (PACKAGED_UNITS / TRUENAS_MIDDLEWARE_UNIT).exists():
+        return ""
+    return (
+        "each TrueNAS update deletes this timer; add it again afterwards, or replace it with a job "
+        "in System > Advanced Settings > Cron Jobs, which updates keep: "
+        f"cd {shlex.quote(directory)} && {shlex.join(command)}"
+    )
 
 
 def logout_warning() -> str:
@@ -58,6 +80,15 @@ def unit_files(unit: str) -> tuple[Path, Path]:
 def is_installed(unit: str) -> bool:
     """Return whether a service or timer file with this name exists."""
     return any(map(os.path.lexists, unit_files(unit)))
+
+
+def format_start(command: Sequence[str]) -> str:
+    """Return the lines of a service that run a command.
+
+    A shell starts it, because SELinux does not let systemd execute a file in a home directory.
+    """
+    arguments = " ".join(map(quote_argument, ["-c", 'exec "$@"', "sh", *command]))
+    return f"ExecStart=/bin/sh {arguments}\nSyslogIdentifier=blackstart"
 
 
 def format_timer(description: str, calendar: str, jitter_s: int = 0) -> str:

@@ -5,7 +5,7 @@ import pytest
 from blackstart.errors import InventoryError
 from blackstart.loader.inventory import parse
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
-from blackstart.model.hypervisors.guest_tools import find_tool
+from blackstart.model.hypervisors.guest_tools import find_tool, hypervisor
 from tests.support.drills.command_line import run
 
 SITE = """\
@@ -53,6 +53,13 @@ def test_guest_with_a_vmid_still_loads_without_api_but_gets_a_warning(tmp_path):
     result = run(tmp_path, "blackstart", "inventory", "check", "site.yaml")
     assert result.code == 0
     assert SUPPORTED in result.said
+
+
+@pytest.mark.parametrize("driver", ["qemu", "lxc"])
+def test_either_libvirt_driver_may_be_at_another_socket(driver):
+    (tool,) = hypervisor("libvirt", f"{driver}:///system?socket=/run/sock").tools
+    assert (tool.kind, find_tool(tool.name)) == (driver, tool)
+    assert f"{driver}+unix:///system?socket=/run/sock" in tool.start
 
 
 @pytest.mark.extended

@@ -62,7 +62,7 @@ read_owner() {
 # Never snapshot a dataset here: see the docstring of zfs.py.
 read_checkpoint || exit
 [ -z "$created" ] || { echo none >"$record"; echo "$pool has a checkpoint already" >&2; exit 1; }
-true >"$record" && sync "$record" "${record%/*}" || exit
+true >"$record" && sync -f "$record" || exit
 zpool checkpoint "$pool" || { echo none >"$record"; exit 1; }
 read_checkpoint && [ -n "$created" ] && echo "$created" >"$record" && exit 0
 # The timer may have fired meanwhile, and removed the record with its own files.

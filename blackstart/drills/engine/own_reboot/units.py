@@ -98,7 +98,7 @@ class RebootUnits:
         """Return the unit that runs the second half as the present user."""
         remove = (
             f"rm -f {WANTS}/{self.name}; mv {self._file} /run/systemd/system/; "
-            f"sync {WANTS} /etc/systemd/system"
+            f"sync -f /etc/systemd/system"
         )
         # A file system with the option nofail may be mounted late.
         is_mounted = ["test", "-e", str(directory / CHECKPOINT), "-a", "-x", sys.executable]
@@ -137,7 +137,7 @@ Environment={" ".join(map(quote_unit_word, variables))}
         record = (
             f"read -r uptime idle </proc/uptime; test ! -e {self._file} || "
             f"{{ echo Environment={SHUTDOWN_VARIABLE}=$uptime,$(date +%s.%N) >>{self._file}; "
-            f"sync {self._file}; }}"
+            f"sync -f {self._file}; }}"
         )
         return f"""\
 [Unit]

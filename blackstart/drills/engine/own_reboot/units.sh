@@ -6,16 +6,16 @@ printf %s @SECOND_HALF@ >@FILE@
 printf %s @RECORDER@ >/run/systemd/system/@RECORDER_UNIT@
 chmod 644 @FILE@ /run/systemd/system/@RECORDER_UNIT@
 systemctl start @RECORDER_UNIT@
-sync @FILE@ /etc/systemd/system
+sync -f @FILE@
 ln -sf @FILE@ @WANTS@/
-sync @WANTS@
+sync -f @WANTS@
 
 #: remove
 set -e
 rm -f @LINK@
 systemctl stop @RECORDER_UNIT@ 2>/dev/null || :
 rm -f @FILE@ /run/systemd/system/@UNIT@ /run/systemd/system/@RECORDER_UNIT@
-sync /etc/systemd/system
+sync -f /etc/systemd/system
 
 #: delayed_shutdown
 [ ! -e /run/systemd/shutdown/scheduled ] || echo 'b true'

@@ -31,6 +31,7 @@ VARIABLES = (
 )
 """The variables that the second half inherits. They are stored in its unit, so none is secret."""
 ROOT, NOT_ROOT = "root", "not root"
+UNIT_DIRECTORY = "/etc/systemd/system"
 CHECK_S = paced(90.0)
 _PATH_PROBLEMS = {
     "encrypted": "is encrypted until its owner logs in",
@@ -68,6 +69,8 @@ def find_obstacles(request: SafetyGuardContext, machine: str) -> Iterator[str]:
     if request.is_outlook or site.simulated:
         return
     run = partial(site.runner.run, machine, timeout_s=TIMEOUT_S)
+    if not run(f"test -w {UNIT_DIRECTORY}").ok and read_logins(site).get(machine) == ROOT:
+        yield f"{UNIT_DIRECTORY} is read-only, so no unit could continue the drill; {ELSEWHERE}"
     for volume in run(_SH("passphrases")).stdout.split():
         yield f"the boot waits for the passphrase of {volume}; give it a key file or a TPM"
     inventory = inventory_file() or ""
@@ -76,7 +79,7 @@ def find_obstacles(request: SafetyGuardContext, machine: str) -> Iterator[str]:
         if problem := _PATH_PROBLEMS.get(
             run(_SH("path", PATH=shlex.quote(str(path)))).stdout.strip()
         ):
-            yield f"{content} ({path}) {problem}; move it to a directory such as /opt or /srv"
+            yield f"{content} ({path}) {problem}; move it to /opt, or on TrueNAS to /root"
     yield from _login_obstacles(site, machine, inventory)
 
 

@@ -108,7 +108,17 @@ for spool in /var/spool/cron /var/spool/cron/crontabs; do
     [ -d "$spool" ] && [ ! -r "$spool" ] || continue
     printf 'act %s %s\n' "$spool" mount "$spool" 'docker start' "$spool" 'systemctl start'
 done
-for file in /etc/rc.local /etc/rc.d/rc.local /etc/network/if-up.d/* /etc/network/if-pre-up.d/* \
+# Up to systemd 259, a generator starts the unit of an executable rc.local. Since then, the owner
+# has to provide and enable that unit.
+for file in /etc/rc.local /etc/rc.d/rc.local; do
+    [ -f "$file" ] && [ -x "$file" ] || continue
+    case $(systemctl is-enabled rc-local.service 2>/dev/null) in
+    masked*|not-found) continue ;;
+    static|disabled) [ -x /lib/systemd/system-generators/systemd-rc-local-generator ] || continue ;;
+    esac
+    more="$more $file"
+done
+for file in /etc/network/if-up.d/* /etc/network/if-pre-up.d/* \
     /etc/NetworkManager/dispatcher.d/* /etc/networkd-dispatcher/routable.d/* \
     /etc/libvirt/hooks/* /etc/libvirt/hooks/qemu.d/*; do
     [ -f "$file" ] && [ -x "$file" ] && more="$more $file"

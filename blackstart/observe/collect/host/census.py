@@ -9,7 +9,7 @@ from blackstart.model.hosts import fstab as mounting
 from blackstart.model.hosts.boot import FstabLine
 from blackstart.model.hosts.docker import DockerFacts
 from blackstart.model.hosts.storage import MountedFilesystem
-from blackstart.model.hypervisors.libvirt_guests import TRUENAS_SOCKET, TRUENAS_URI
+from blackstart.model.hypervisors.libvirt_guests import TRUENAS_SOCKET
 from blackstart.model.network.site_network import HostNetwork
 from blackstart.model.site.census import UndeclaredMount
 from blackstart.model.site.inventory import Inventory
@@ -30,13 +30,13 @@ from blackstart.observe.collect.host.survey import SECTIONS as OF_SURVEY
 
 # libvirt counts only if it has domains. Only root sees those; for others, its socket must do.
 _LIBVIRT = f"""
-qemu=qemu:///system
-[ ! -e {TRUENAS_SOCKET} ] || qemu='{TRUENAS_URI}'
+address=:///system
+[ ! -e {TRUENAS_SOCKET} ] || address='+unix:///system?socket={TRUENAS_SOCKET}'
 for driver in qemu lxc; do
     for path in /run/libvirt/$driver/*.xml /etc/libvirt/$driver/*.xml; do
         [ -e "$path" ] || continue
         case $path in */etc/*) command -v virsh >/dev/null || continue ;; esac
-        case $driver in qemu) echo "$qemu" ;; *) echo "$driver:///system" ;; esac
+        echo "$driver$address"
         break
     done
 done

@@ -38,7 +38,6 @@ def format_watch_service(
         if not text.isprintable():
             raise UsageError(f"a systemd unit cannot contain the control character in {text!r}")
     environment = "".join(f"Environment={quote_unit_word(variable)}\n" for variable in variables)
-    program, *arguments = command
     job, after = "Nightly verify", f" {poll_unit(site)}.service"
     if is_poll:
         job, after = "Poll for reboots", ""
@@ -52,7 +51,7 @@ Wants=network-online.target
 [Service]
 Type=oneshot
 {_DIRECTORY_KEY}{escape_specifiers(str(directory))}
-{environment}ExecStart={quote_unit_word(program)} {" ".join(map(quote_argument, arguments))}
+{environment}{systemd.format_start(command)}
 SuccessExitStatus=1 3
 """
 

@@ -17,7 +17,7 @@ import pytest
 from blackstart.drivers.sections import ShellScriptFile
 from tests import programs
 from tests.support.common.privileges import need_namespaces
-from tests.support.machines.debian.image import build_image
+from tests.support.machines.debian.image import DEBIAN_13, build_image
 from tests.support.machines.machine import cgroup2_mount
 
 ADDRESS = "192.0.2.10"
@@ -209,7 +209,9 @@ def _first_child(pid: int) -> int:
 
 
 @contextmanager
-def debian_host(directory: Path, packages: Collection[str] = ()) -> Iterator[DebianHost]:
+def debian_host(
+    directory: Path, packages: Collection[str] = (), release: str = DEBIAN_13
+) -> Iterator[DebianHost]:
     """Yield a booted host with these extra packages. Skip the test where it cannot run."""
     need_namespaces("mount", "pid", "uts", "ipc", "cgroup", "net", "time")
     if reason := programs.without(*PROGRAMS):
@@ -217,7 +219,7 @@ def debian_host(directory: Path, packages: Collection[str] = ()) -> Iterator[Deb
     if (cgroups := cgroup2_mount()) is None:
         pytest.skip("systemd-nspawn needs control groups, version 2")
     cgroup = cgroups / f"blackstart-debian-{uuid.uuid4().hex[:8]}"
-    host = DebianHost(directory, build_image(packages), cgroup)
+    host = DebianHost(directory, build_image(packages, release), cgroup)
     try:
         host.install()
         host.boot()

@@ -20,12 +20,13 @@ BASE_PACKAGES = (
 )
 SCRIPT = Path(__file__).with_suffix(".sh")
 TIMEOUT_S = 1800.0
+DEBIAN_12, DEBIAN_13 = "bookworm", "trixie"
 
 
-def build_image(extra_packages: Collection[str] = ()) -> Path:
+def build_image(extra_packages: Collection[str] = (), release: str = DEBIAN_13) -> Path:
     """Return a tree with the base packages and these. Only the first call builds it."""
     packages = sorted({*BASE_PACKAGES, *extra_packages})
-    digest = hashlib.sha256(f"{packages}{SCRIPT.read_text()}".encode()).hexdigest()
+    digest = hashlib.sha256(f"{release}{packages}{SCRIPT.read_text()}".encode()).hexdigest()
     image = programs.cache() / "images" / digest[:12]
     # The images have setuid programs that receive no updates, so only root may reach them.
     image.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -35,9 +36,9 @@ def build_image(extra_packages: Collection[str] = ()) -> Path:
             partial = image.with_suffix(".partial")
             shutil.rmtree(partial, ignore_errors=True)
             if len(packages) > len(BASE_PACKAGES):
-                _run("cp", "--archive", "--reflink=auto", build_image(), partial)
+                _run("cp", "--archive", "--reflink=auto", build_image((), release), partial)
             unshare = ("unshare", "--mount-proc", "--pid", "--uts", "--kill-child")
-            _run(*unshare, "bash", SCRIPT, partial, *packages)
+            _run(*unshare, "bash", SCRIPT, partial, release, *packages)
             partial.rename(image)
     return image
 

@@ -1,20 +1,20 @@
 #!/bin/bash
 # Install packages in a Debian tree, which is created first if it is empty.
 # Run as process 1 of new mount, PID and UTS namespaces.
-#   $1: the tree    $2...: the packages
+#   $1: the tree    $2: its release    $3...: the packages
 set -euo pipefail
-tree=$1
-shift
+tree=$1 release=$2
+shift 2
 umask 022
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
 
 in_tree() { PATH=/usr/sbin:/usr/bin TMPDIR=/tmp chroot "$tree" "$@"; }
 
 if [ ! -e "$tree/usr" ]; then
-    release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+    own_release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
     # shellcheck disable=SC2016
     mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' \
-        "Release: $release" "Component: main" | sed -n 1p)
+        "Release: $own_release" "Component: main" | sed -n 1p)
     mkdir -p "$tree/etc/dpkg/dpkg.cfg.d"
     printf '%s\n' force-unsafe-io 'path-exclude=/usr/share/locale/*/*' \
         >"$tree/etc/dpkg/dpkg.cfg.d/tests"

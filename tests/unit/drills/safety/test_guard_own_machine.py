@@ -120,6 +120,17 @@ def test_login_that_needs_the_ssh_agent_refuses_the_reboot(
     assert ("the login on box fails without your ssh agent" in obstacles) is is_refused
 
 
+def test_read_only_unit_directory_refuses_the_reboot(tmp_path, monkeypatch):
+    monkeypatch.setattr(unattended, "module_command", lambda *_: ["echo", "{}"])
+    monkeypatch.setattr(unattended, "read_logins", lambda _: {"a1": "root"})
+    runner = SimpleNamespace(run=lambda _, line, **__: CommandResult("test -w" in line, "", ""))
+    request = at(inside(tmp_path, reboot("a1"), hand_over=object()), runner=runner)
+
+    (obstacle,) = unattended.find_obstacles(request, "a1")
+
+    assert "/etc/systemd/system is read-only" in obstacle
+
+
 def test_reboot_from_a_container_is_refused(tmp_path):
     request = inside(tmp_path, reboot("a1"), process=IN_DOCKER, hand_over=object())
     assert "cannot continue in a container" in refusal("own-path", request)

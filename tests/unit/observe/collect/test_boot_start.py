@@ -229,6 +229,27 @@ def test_a_passphrase_of_zfs_stays_on_its_host(tmp_path: Path) -> None:
     assert said == [("zfs", ("load-key",)), ("zfs", ("mount", "-l", "-a"))]
 
 
+@pytest.mark.parametrize(
+    ("state", "has_generator", "runs"),
+    [
+        ("static", True, True),
+        ("enabled", False, True),
+        ("", False, True),
+        ("static", False, False),
+        ("not-found", False, False),
+        ("masked", True, False),
+    ],
+)
+def test_rc_local_counts_only_if_its_unit_starts_at_boot(tmp_path, state, has_generator, runs):
+    tool(tmp_path, "rc.local", "mount /mnt/films")
+    tool(tmp_path, "systemctl", f"echo {state}")
+    if has_generator:
+        tool(tmp_path, "systemd-rc-local-generator", "")
+    places = {"etc": tmp_path, "lib/systemd/system-generators": tmp_path}
+    commands = asked("acts", tools=tmp_path, **places).boot_commands.value
+    assert any(command.file == "/etc/rc.local" for command in commands) is runs
+
+
 def test_only_removals_of_containers_are_read_from_stop_commands(tmp_path):
     unit = tmp_path / "systemd/system/diary.service"
     unit.parent.mkdir(parents=True)

@@ -173,3 +173,16 @@ async def test_mount_probe_allows_extra_time_for_the_ssh_login() -> None:
     assert await asking.probe_once() == ProbeResult(True)
     await asking.close()
     assert bounds[0] > 2 * asking.timeout_s
+
+
+def test_hung_mount_leaves_no_process_if_timeout_kills_only_its_child(tmp_path):
+    """The timeout(1) of uutils does that, and exits with 124."""
+    only_child = 'shift 3; "$@" & sleep 0.3; kill -KILL $! 2>/dev/null || exit 0; wait; exit 124'
+    tool(tmp_path, "timeout", only_child)
+    tool(tmp_path, "stat", f"echo $$ >{tmp_path}/pid; exec sleep 20 >/dev/null 2>&1")
+
+    result = LocalRunner(tmp_path).run("pve1", mount_probe_command("/mnt/vms", 1), timeout_s=20)
+
+    probed = parse_mount_probe("/mnt/vms", 1, result.exit_code, result.stdout, result.stderr)
+    assert probed.state is MountState.HANGS
+    assert not Path("/proc", (tmp_path / "pid").read_text().strip()).exists()

@@ -224,6 +224,21 @@ def test_failed_notification_delivery_returns_an_error_without_raising(
     )
 
 
+@pytest.mark.parametrize(
+    ("location", "is_followed"),
+    [("/moved", True), ("http://localhost:{port}/moved", False), ("/s3cret-path", False)],
+    ids=["same-host", "other-host", "loop"],
+)
+def test_heartbeat_follows_a_redirect_only_on_the_same_host(receiver, location, is_followed):
+    receiver.redirects["/s3cret-path"] = location.format(port=receiver.server_port)
+
+    errors = notify.ping_monitors({"a": receiver.url("http")})
+
+    assert len(receiver.got) == is_followed
+    assert ("308" in errors.get("a", "")) is not is_followed
+    assert "s3cret" not in str(errors)
+
+
 @pytest.mark.extended
 def test_only_unattended_drills_send_notifications(receiver: Receiver, tmp_path: Path) -> None:
     (tmp_path / "ntfy").write_text(receiver.url("json"))

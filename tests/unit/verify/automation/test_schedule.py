@@ -179,6 +179,27 @@ def home(tmp_path, monkeypatch):
     return add
 
 
+def test_read_only_unit_directory_gives_a_line_for_cron(home, monkeypatch):
+    monkeypatch.setattr(systemd.os, "access", lambda path, _: path != Path.cwd())
+    assert f"{Path.cwd()} is read-only; use this in cron" in str(home().exception)
+    assert not systemd.is_installed("blackstart-weekly")
+
+
+@pytest.mark.parametrize("is_truenas", [True, False])
+def test_add_says_that_a_truenas_update_deletes_the_timer(home, tmp_path, monkeypatch, is_truenas):
+    monkeypatch.setattr(systemd.os, "geteuid", lambda: 0)
+    monkeypatch.setattr(systemd, "PACKAGED_UNITS", tmp_path)
+    if is_truenas:
+        (tmp_path / "middlewared.service").touch()
+    assert ("Cron Jobs" in home().stdout) is is_truenas
+
+
+def test_systemd_executes_only_a_shell_because_selinux_forbids_files_in_a_home(tmp_path):
+    service = format_service(odd(tmp_path), "/root/python")
+    (start,) = (line for line in service.splitlines() if line.startswith("ExecStart="))
+    assert shlex.split(start)[:5] == ["ExecStart=/bin/sh", "-c", 'exec "$$@"', "sh", "/root/python"]
+
+
 def test_environment_secret_installs_nothing_but_everything_is_listed(home, monkeypatch):
     refusals = [RunRefusalReason(key=text, text=text) for text in ("first", "second")]
     outlook = DrillPrecheckResult(obstacles=refusals)

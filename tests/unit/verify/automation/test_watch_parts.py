@@ -89,7 +89,7 @@ def test_watch_systemd_unit_escapes_special_paths_and_is_not_listed_as_a_drill_s
     service, timer = systemd.unit_files(watch_unit("home"))
     service.write_text(format_watch_service("home", directory, ["/py", f"--x={directory}"]))
     timer.touch()
-    assert 'ExecStart=/py "--x=/srv/my $$HOME 100%%"' in service.read_text().splitlines()
+    assert ' sh /py "--x=/srv/my $$HOME 100%%"\n' in service.read_text()
     assert installed_directory("home") == directory
     assert list_timer_files() == []
     with pytest.raises(UsageError, match="control character"):
