@@ -29,6 +29,7 @@ IDS = [f"{it.split()[0]}-{'git' if EXAMPLE_URL in it else 'clone'}" for it in CO
 
 def test_the_manual_has_both_installers_with_both_sources():
     assert sorted(IDS) == ["pipx-clone", "pipx-git", "uv-clone", "uv-git"]
+    assert COMMANDS[IDS.index("uv-clone")] in (wheel.ROOT / "README.md").read_text()
 
 
 @pytest.mark.timeout(900)
@@ -62,12 +63,19 @@ def test_the_installed_command_verifies_a_host_without_the_source(command: str, 
     run(["git", "clone", "--quiet", wheel.ROOT, clone], tmp_path)
     work.mkdir()
     arguments = shlex.split(command.replace(EXAMPLE_URL, clone.as_uri()))
-    run(arguments, work if EXAMPLE_URL in command else clone)
+    directory = work if EXAMPLE_URL in command else clone
+    run(arguments, directory)
+    interpreter = (programs / "blackstart").resolve().with_name("python")
+    if installer == "uv":
+        # A failed upgrade keeps the interpreter that timers name, and so does the next one.
+        run([*arguments, "--with", "./missing.whl"], directory, (1, 2))
+        run([interpreter, "-m", "blackstart", "--version"], work)
+        run(arguments, directory)
     shutil.rmtree(clone)
 
     run([programs / "blackstart", "verify", "localhost", "--json=decision.json"], work, (0, 1, 3))
     findings = json.loads((work / "decision.json").read_text())["findings"]
     assert any(it["verdict"] == "pass" and "not_applicable" not in it for it in findings)
-    python = (programs / "blackstart").resolve().with_name("python")
-    script = "import apprise, paho.mqtt, blackstart.cli.watch as it; print(it.__file__)"
-    assert run([python, "-c", script], work).startswith(str(tmp_path / "tools"))
+    extra = "paho.mqtt" if "mqtt" in command else "matplotlib"
+    script = f"import apprise, {extra}, blackstart.cli.watch as watch; print(watch.__file__)"
+    assert run([interpreter, "-c", script], work).startswith(str(tmp_path / "tools"))

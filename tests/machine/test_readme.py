@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from blackstart.drivers.time import SystemClock, wait_for
 from tests.support.machines.debian.host import TIMEOUT_S, debian_host
 from tests.support.machines.debian.installation import install_blackstart
 from tests.support.machines.drill_host import host, shell  # noqa: F401 - a fixture
@@ -17,9 +16,14 @@ from tests.support.paths import ROOT
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(6 * TIMEOUT_S)]
 
 SECTION = (ROOT / "README.md").read_text().split("## Use it on your site")[1].split("\n## ")[0]
-INSTALL, CLUSTER, ONE_SERVER, (ATTEND,), NOTIFY, (BEFORE, AFTER) = (
+(*_, ENTER), CLUSTER, ONE_SERVER, (ATTEND, STATUS), NOTIFY, _, (BEFORE, AFTER) = (
     re.findall(r"(?m)^    (.+)", part) for part in SECTION.split("\n### ")
 )
+INSTALL_OFFLINE = (
+    "python3 -m venv ~/.blackstart && ~/.blackstart/bin/pip install -q '.[report]' "
+    "&& . ~/.blackstart/bin/activate"
+)
+"""The README's installation downloads packages; ``tests/install`` runs it."""
 SHORTEN_WAITS = r"printf 'hold: 3s\nsettle: 3s\n' >>home.yaml"
 PHONE = """\
 [Service]
@@ -90,7 +94,7 @@ def test_second_computer_schedules_a_reboot_and_verifies_another(nas, desk):
         assert result.ok, result.stdout
         return result.stdout
 
-    run("\n".join(INSTALL))
+    run(f"{INSTALL_OFFLINE} && {ENTER}")
     assert "0 of 3" in follow(run, CLUSTER)
     with ThreadPoolExecutor() as pool:
         for _ in range(3):
@@ -118,9 +122,6 @@ def test_only_server_schedules_its_own_reboot_as_a_user_with_sudo(nas):
         print(f"$ {command}\n{output}")
         return output
 
-    def has_finished():
-        return nas.console("! systemctl is-active blackstart-after-reboot-home").ok or None
-
     install_blackstart(nas)
     (linger,) = re.findall(r"sudo loginctl enable-linger \S+", follow(run, ONE_SERVER))
     run(linger)
@@ -128,5 +129,5 @@ def test_only_server_schedules_its_own_reboot_as_a_user_with_sudo(nas):
         assert "nas reboots now" in nas.ssh(ATTEND, user="admin").output
         nas.wait_until_off()
         nas.boot()
-        assert wait_for(SystemClock(), has_finished, bound_s=TIMEOUT_S, poll_s=0.5)
+        assert "PASS" in run(STATUS)
     assert "has no known obstacle" in run("blackstart schedule list")
