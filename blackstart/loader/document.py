@@ -40,6 +40,7 @@ from blackstart.runtime.redaction import mask
 # sexagesimal or grouped must be quoted. Merge keys and tags, which YAML 1.2
 # (https://yaml.org/spec/1.2.2/) does not need, are rejected as well.
 
+MAX_BYTES = 1 << 18
 MAX_DEPTH = 24
 MAX_VALUES = 50_000
 
@@ -100,16 +101,23 @@ def _may_be_secret(path: Path) -> bool:
 class YamlNodeConverter:
     """Converts YAML nodes to plain data, expanding each alias wherever it is used.
 
-    ``MAX_DEPTH`` and ``MAX_VALUES`` limit the expansion of nested aliases.
+    ``MAX_DEPTH``, ``MAX_VALUES`` and ``max_characters`` limit the expansion of aliases.
     """
 
-    def __init__(self, document: YamlDocument) -> None:
+    def __init__(self, document: YamlDocument, max_characters: int) -> None:
         self._document = document
+        self._characters_left = max_characters
         self._open: set[int] = set()
         self._values = 0
 
     def _record_problem(self, path: Path, node: Node, text: str) -> None:
         self._document.problems.setdefault(path, FileLineDiagnostic(node.start_mark.line + 1, text))
+
+    def _count_characters(self, node: ScalarNode) -> None:
+        self._characters_left -= len(node.value)
+        if self._characters_left < 0:
+            problem = f"the file exceeds {MAX_BYTES // 1024} KiB once its aliases are expanded"
+            raise UnreadableYamlError(node.start_mark.line + 1, f"{problem}; shorten it")
 
     def value(self, node: Node, path: Path) -> object:
         """Convert a node to plain data.
@@ -124,6 +132,7 @@ class YamlNodeConverter:
         if len(path) > MAX_DEPTH:
             raise UnreadableYamlError(line, _TOO_DEEP)
         if isinstance(node, ScalarNode):
+            self._count_characters(node)
             return self._read_scalar(node, path)
         if id(node) in self._open:
             raise UnreadableYamlError(
@@ -173,6 +182,7 @@ class YamlNodeConverter:
         if not isinstance(node, ScalarNode):
             self._record_problem(place, node, "a list or mapping is used as a key; write a name")
             return None
+        self._count_characters(node)
         if node.tag == f"{_TAG}merge":
             self._record_problem(
                 place, node, "merge keys ('<<') are not supported; write the keys out"
@@ -248,7 +258,7 @@ def _parse_cached(text: str) -> YamlDocument:
     document = YamlDocument()
     if root is not None:
         document.lines[()] = root.start_mark.line + 1
-        document.data = YamlNodeConverter(document).value(root, ())
+        document.data = YamlNodeConverter(document, max(MAX_BYTES, len(text))).value(root, ())
     return document
 
 

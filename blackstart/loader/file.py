@@ -7,12 +7,16 @@ from pathlib import Path
 
 from pydantic import BaseModel, ValidationError
 
-from blackstart.loader.document import FileLineDiagnostic, UnreadableYamlError, YamlDocument
+from blackstart.loader.document import (
+    MAX_BYTES,
+    FileLineDiagnostic,
+    UnreadableYamlError,
+    YamlDocument,
+)
 from blackstart.model.site.document import InventoryProblem
 from blackstart.model.values.encodings import decode, encoding_of
 lazy from blackstart.loader.messages import describe_validation_error
 
-MAX_BYTES = 1 << 18
 """The size limit of a file. It rejects a device or a log that was passed by mistake."""
 
 _NO_KEYS = frozenset({"[key]", "[access]", "[flag]", "[none]"})

@@ -43,5 +43,6 @@ def assumed_mounts(inventory: Inventory, server: str) -> list[tuple[str, str]]:
     consents = nas_outage_consents(inventory, server)
     protocols = {"nfs", *(protocol for consent in consents for protocol in consent.protocols or ())}
     others = [host for host in running_hosts(inventory) if host != server]
-    clients = [host for host in others if host not in appliances(inventory)] or others
+    without_login = {*appliances(inventory)}
+    clients = [host for host in others if host not in without_login] or others
     return [(client, protocol) for client in clients for protocol in sorted(protocols)]

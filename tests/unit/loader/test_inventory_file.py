@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from blackstart.errors import InventoryError
-from blackstart.loader.file import MAX_BYTES
+from blackstart.loader.document import MAX_BYTES, UnreadableYamlError, read_yaml
 from blackstart.loader.inventory import load, parse
 from blackstart.model.faults import table
 from blackstart.model.site.inventory import Inventory
@@ -220,6 +220,16 @@ def test_yaml_with_excessive_alias_expansion_or_nesting_is_rejected() -> None:
     )
     chain = ["a0: &a0 1"] + [f"a{n}: &a{n} [[[*a{n - 1}]]]" for n in range(1, 500)]
     assert answer("\n".join(chain))[0].endswith("nested deeper than 24 levels; flatten it")
+
+
+@pytest.mark.parametrize("item", ["*text", "{*text : 1}"], ids=["value", "key"])
+def test_aliases_that_expand_beyond_the_size_limit_are_refused(item):
+    def document(aliases):
+        return f"a: &text {'x' * 30_000}\nb: [{', '.join([item] * aliases)}]"
+
+    assert len(read_yaml(document(7)).data["b"]) == 7
+    with pytest.raises(UnreadableYamlError, match="256 KiB"):
+        read_yaml(document(8))
 
 
 def test_ordinary_yaml_alias_is_accepted() -> None:
