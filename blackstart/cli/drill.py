@@ -412,6 +412,6 @@ def simulate(
     if code != UsageError.exit_code:
         journals = (drill / FILE_NAME for drill in run.list_new_drills())
         begins = [begin for _, begin in first_entries(journals)]
-        is_shipped = begins and not any(begin.get("user_code") for begin in begins)
+        is_shipped = begins and not any(begin.user_code for begin in begins)
         echo(NOTHING_PROVEN if is_shipped else NO_REAL_FAULT)
     return code

@@ -39,11 +39,11 @@ from blackstart.drills.engine.own_reboot.units import (
 )
 from blackstart.drills.safety.journal import (
     FILE_NAME,
-    REBOOTING,
     DrillJournal,
     read,
     recorded_verdict,
 )
+from blackstart.drills.safety.journal_steps import DrillRebooting, FaultInjecting
 from blackstart.drills.safety.open_drills import CHECKPOINT
 from blackstart.drills.safety.open_faults import unregister_closed_drills
 from blackstart.drills.safety.options import DrillOptions
@@ -134,15 +134,15 @@ def _report_failure(cause: str) -> NoReturn:
 def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) -> None:
     """Run the second half, unless the first half ended without sending its reboot command."""
     recorded = read_directory(directory)
-    journal, before, begin = recorded.journal, recorded.facts_before, recorded.begin_entry.data
-    if before is None or REBOOTING not in (entry.step for entry in journal.entries[-2:]):
+    journal, before, begin = recorded.journal, recorded.facts_before, recorded.begin_entry
+    if before is None or not any(isinstance(step, DrillRebooting) for step in journal.steps[-2:]):
         return
-    began_at = journal.of("fault.injecting")[0].at
-    gap = measure_gap(journal.of(REBOOTING)[0], began_at, environ.get(SHUTDOWN_VARIABLE, ""))
+    began_at = journal.all(FaultInjecting)[0].at
+    gap = measure_gap(journal.all(DrillRebooting)[0], began_at, environ.get(SHUTDOWN_VARIABLE, ""))
     clock = ShiftedClock(gap.offset_s)
     options = DrillOptions(
-        begin["scenario"],
-        begin["budget_s"],
+        begin.scenario,
+        begin.budget_s,
         None,
         directory,
         directory.parent,

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.safety.journal import FILE_NAME, TWIN_OF, first_entries, journals
+from blackstart.drills.safety.journal import FILE_NAME, first_entries, journals
 from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.errors import BlackstartError
 from blackstart.reports.drill.twin_drills import twin_drill_directories, twin_drills_beside
@@ -78,8 +78,8 @@ def recorded_names(drills: Path, site: str) -> Iterator[tuple[str, ScenarioId]]:
         twins = (directory / FILE_NAME for directory in twin_drill_directories(drills))
         for _, begin in first_entries(reversed((*twins, *journals(drills)))):
             identity = ScenarioId.from_journal(begin)
-            if identity is not None and begin.get(TWIN_OF, begin.get("site")) == site:
-                yield begin["scenario"], identity
+            if identity is not None and (begin.twin_of or begin.site) == site:
+                yield begin.scenario, identity
     with suppress(BlackstartError, OSError):  # a finding outlasts the directory of its drill
         for finding in read(findings_file(drills, site)).open_findings:
             if finding.details.test is not None:

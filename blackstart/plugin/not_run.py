@@ -10,6 +10,7 @@ from blackstart.drills.engine.preflight import begin_entry
 from blackstart.drills.engine.scenario_errors import judge_error
 from blackstart.drills.engine.scenario_result import PendingDrill
 from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.journal_steps import DrillEnd
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, UsageError
@@ -47,10 +48,10 @@ def record_not_run(
             lock if kind is SiteKind.REAL else nullcontext(),
             closing(DrillJournal(options.directory, clock)) as journal,
         ):
-            journal.write("drill.begin", **begin_entry(inventory, kind, options, fault, targets))
+            begin_entry(inventory, kind, options, fault, targets).write_to(journal)
             refused = error.reasons if isinstance(error, Refusal) else []
             reason = _describe(error)
-            journal.write("drill.end", verdict=Verdict.UNPROVEN, not_run=reason, refused=refused)
+            DrillEnd(verdict=Verdict.UNPROVEN, not_run=reason, refused=refused).write_to(journal)
     except BlackstartError, OSError, ValueError, TypeError:  # the test has failed in any case
         return []
     observer = drill_observers(item.config, clock, simulated=kind is SiteKind.SIMULATED)

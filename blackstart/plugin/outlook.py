@@ -17,11 +17,12 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import PLAN, RESTORED_GUESTS, FaultPlan, FaultReversibility
+from blackstart.drills.faults.base import RESTORED_GUESTS, FaultPlan, FaultReversibility
 from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.practised import journals_of_scenario
 from blackstart.drills.safety.guards.rest import hosts_shut_down
-from blackstart.drills.safety.journal import PLANNED, read
+from blackstart.drills.safety.journal import read
+from blackstart.drills.safety.journal_steps import DrillEnd, FaultPlanned, GuardAnswer
 from blackstart.drills.safety.options import DrillOptions, GateResult
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
@@ -230,7 +231,7 @@ def _recorded_plan(inventory: Inventory, terms: DrillOptions) -> FaultPlan | Non
         terms.drills, inventory.site, terms.scenario, terms.test_id
     ):
         with suppress(JournalError, ValidationError, LookupError):
-            plan = PLAN.validate_python(read(journal).of(PLANNED)[0].data["plan"])
+            plan = read(journal).all(FaultPlanned)[0].plan.parse()
             earlier, settings = plan.strength, settings_for(plan.fault, terms.settings)
             values = {
                 name: limited_to(earlier.values.get(name, default), default)
@@ -255,12 +256,6 @@ def read_latest_refusals(site: str, options: DrillOptions, skipped: Collection[s
         journal = read(latest[0])
     except JournalError:  # the guard nothing-open reports a damaged journal
         return []
-    results = (entry.data for entry in journal.of("guard.answer"))
-    if refusals := [result for result in results if result["refusal"] and not result["waived"]]:
-        return [
-            f"{result['guard']}: {result['refusal']}"
-            for result in refusals
-            if result["guard"] not in skipped
-        ]
-    ends = journal.of("drill.end")
-    return [reason for entry in ends for reason in entry.data.get("refused", ()) if reason]
+    if refusals := [step for step in journal.all(GuardAnswer) if step.refusal and not step.waived]:
+        return [f"{step.guard}: {step.refusal}" for step in refusals if step.guard not in skipped]
+    return [reason for end in journal.all(DrillEnd) for reason in end.refused if reason]

@@ -23,8 +23,8 @@ from blackstart.practice.simulation.drivers import simulated_site
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.predict.forecast.collect import calculate_expectation, read_boots
-from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, ExplainedForecast
-from blackstart.predict.forecast.model import STEP, ForecastOperation
+from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.forecast.past_boots import PastBoots
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
@@ -83,8 +83,8 @@ def test_downtime_forecast_is_logged_before_the_fault_and_scored_before_the_dril
     made: Path,
 ) -> None:
     steps = [entry.step for entry in read_directory(made / "2").journal.entries]
-    assert steps.index(STEP) < steps.index("fault.planned")
-    assert steps[-2:] == [SCORED, "drill.end"]
+    assert steps.index("forecast") < steps.index("fault.planned")
+    assert steps[-2:] == ["forecast.scored", "drill.end"]
 
 
 def test_first_drill_on_a_site_prints_no_forecast(made: Path) -> None:
@@ -172,7 +172,9 @@ def test_crash_in_the_forecast_does_not_stop_the_drill(tmp_path: Path, begin: An
     harness = replace(harness_at(tmp_path), forecaster=Broken(begin))
     summary = drilled(harness, "one")
     assert (summary.verdict, summary.forecast, summary.score) == (Verdict.PASS, None, None)
-    assert harness.journal().of(NOT_MADE)[0].data == {"reason": "ZeroDivisionError: a defect"}
+    assert harness.journal().of("forecast.not-made")[0].data == {
+        "reason": "ZeroDivisionError: a defect"
+    }
     assert not {"forecast", "score"} & json.loads(summary.model_dump_json()).keys()
 
 

@@ -9,8 +9,14 @@ from rich.console import Console
 
 from blackstart.copies.rehearsal.model import MIB, PlannedGuestCopy, RehearsalPlan, RestoreBatch
 from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, RestoredGuestUpgradeResult
+from blackstart.drills.safety.journal_steps import (
+    FaultInjected,
+    FaultInjecting,
+    HostsCompared,
+    ScenarioNote,
+)
 from blackstart.model.repairs.display import fix_lines
-from blackstart.model.results.host_comparison import COPY_OF, STEP
+from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
@@ -71,11 +77,13 @@ def print_plan(
 
 def coverage_document(drills: Iterable[RecordedDrill]) -> Mapping[str, Any]:
     """Return what came back in each guest's copy, and what was not compared, as JSON data."""
-    tables = (table for drill in drills for table in drill.first_entry_data(STEP).get("hosts", ()))
-    copies = (table for table in tables if table["host"].startswith(COPY_OF))
-    return {
-        "coverage": {table["host"].removeprefix(COPY_OF): table["coverage"] for table in copies}
+    coverage = {
+        table.host.removeprefix(COPY_OF): table.model_dump(mode="json")["coverage"]
+        for drill in drills
+        for table in drill.journal.first_or_default(HostsCompared).hosts
+        if table.host.startswith(COPY_OF)
     }
+    return {"coverage": coverage}
 
 
 def show_nothing_changed(console: Console) -> None:
@@ -210,11 +218,12 @@ def upgrade_outcomes(
     )
     found = {guest: untried for guest, it in upgrades.items() if not it.is_empty}
     for drill in drills:
-        began, ended = drill.time_of_step("fault.injecting"), drill.time_of_step("fault.injected")
+        began, ended = drill.time_of_step(FaultInjecting), drill.time_of_step(FaultInjected)
         restore = {} if began is None or ended is None else {"restore": round(ended - began, 1)}
-        notes = (entry.data for entry in drill.drill_entries if "trial" in entry.data)
         trials = {
-            it["guest"]: RestoredGuestUpgradeResult.model_validate(it["trial"]) for it in notes
+            note.guest: RestoredGuestUpgradeResult.model_validate(note.trial)
+            for note in drill.journal.all(ScenarioNote)
+            if note.trial is not None
         }
         for judged in drill.judgements:
             if judged.name == JUDGEMENT and judged.target in found:

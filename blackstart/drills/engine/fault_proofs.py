@@ -29,6 +29,12 @@ from blackstart.drills.faults.restore.judge import (
     prove_side_effects_ended,
     side_effects,
 )
+from blackstart.drills.safety.journal_steps import (
+    FaultActive,
+    FaultHealed,
+    FaultInactive,
+    FaultStopped,
+)
 from blackstart.model.results.host_comparison import service_path
 from blackstart.model.results.invariant_names import REBOOT_COMMAND_WARNING
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -46,8 +52,9 @@ class FaultProofRecorder(DrillComponent):
         """Record the result of ``Fault.prove_active``."""
         log = self.log
         target = self.drill.plan.target
-        names = {"fault": self.drill.plan.fault, "target": target}
-        log.write("fault.active" if proof.holds else "fault.inactive", **names, proof=proof.detail)
+        fault = self.drill.plan.fault
+        step = FaultActive if proof.holds else FaultInactive
+        step(fault=fault, target=target, proof=proof.detail).write_to(log)
         if isinstance(proof, PowerCutConfirmation) and proof.reason is not None:
             log.notice(proof.detail)
             has_failed = proof.reason.verdict == Verdict.FAIL
@@ -65,7 +72,7 @@ class FaultProofRecorder(DrillComponent):
         elif isinstance(proof, ShutdownResult) and proof.stop_s is None:
             log.record_failure(EngineVerdictReason.NOT_OFF, target, proof.detail)
         elif isinstance(proof, ShutdownResult):
-            log.write("fault.stopped", **names, stop_s=proof.stop_s)
+            FaultStopped(fault=fault, target=target, stop_s=proof.stop_s).write_to(log)
 
     def prove_lasted(self) -> bool:
         """Prove that the fault is still active. Return false if it is not, or ends by itself."""
@@ -99,7 +106,7 @@ class FaultProofRecorder(DrillComponent):
             proof = proof if others.holds else others
         # A dead-man timer that fired meanwhile would look like a recovery.
         self.drill.clock.raise_if_aborted()
-        self.log.write("fault.healed", holds=proof.holds, proof=proof.detail)
+        FaultHealed(holds=proof.holds, proof=proof.detail).write_to(self.log)
         self._record_healing(proof)
         return proof.holds
 

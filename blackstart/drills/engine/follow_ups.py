@@ -15,7 +15,6 @@ from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.steady_state import describe_wait
 from blackstart.drills.faults.base import (
-    PLAN,
     Fault,
     FaultConfirmation,
     FaultPlan,
@@ -27,7 +26,14 @@ from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.faults.restore.judge import require_still_running
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.safety.guards.rest import hosts_shut_down
-from blackstart.drills.safety.journal import PLANNED
+from blackstart.drills.safety.journal_steps import (
+    FaultActive,
+    FaultInactive,
+    FaultInjected,
+    FaultInjecting,
+    FaultPlanned,
+    StoredPlan,
+)
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.time import Deadline, wait_for
 from blackstart.errors import DriverError, Rejected, UsageError
@@ -160,20 +166,19 @@ class FollowUpFaultInjector:
         return not missing
 
     def _record_plan(self, fault: Fault, plan: FaultPlan) -> None:
-        self.log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
+        FaultPlanned(plan=StoredPlan.of(plan)).write_to(self.log)
         self._begun.append((fault, plan))
 
     def _inject_one(self, fault: Fault, plan: FaultPlan) -> None:
-        names = {"fault": plan.fault, "target": plan.target}
-        self.log.write("fault.injecting", **names)
+        FaultInjecting(fault=plan.fault, target=plan.target).write_to(self.log)
         self._injected.add(plan.target)
         fault.inject(self.site, plan)
-        self.log.write("fault.injected", **names)
+        FaultInjected(fault=plan.fault, target=plan.target).write_to(self.log)
 
     def _confirm_effect(self, fault: Fault, plan: FaultPlan) -> None:
         proof = fault.prove_active(self.site, plan)
-        step = "fault.active" if proof.holds else "fault.inactive"
-        self.log.write(step, fault=plan.fault, target=plan.target, proof=proof.detail)
+        step = FaultActive if proof.holds else FaultInactive
+        step(fault=plan.fault, target=plan.target, proof=proof.detail).write_to(self.log)
         self.log.note(proof.detail)
         if not proof.holds:
             self._ineffective[plan.target] = f"the fault had no effect: {proof.detail}"

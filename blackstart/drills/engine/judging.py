@@ -36,10 +36,10 @@ from blackstart.drills.invariants.rows import (
     hosts_in_row,
     judge_row,
 )
-from blackstart.drills.safety.journal import CUSTOM_INVARIANTS
+from blackstart.drills.safety.journal_steps import CustomInvariants, FactsCompared, HostsCompared
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import describe_error
-from blackstart.model.results.host_comparison import STEP, HostStateDiff
+from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.without_ssh import WATCHED_ONLY, nodes_without_login
@@ -181,10 +181,8 @@ class InvariantEvaluator:
             if isinstance(invariant, StateComparingInvariant):
                 tables += invariant.comparisons
         if tables:
-            self.log.write(STEP, hosts=[table.model_dump(mode="json") for table in tables])
-        self.log.write(
-            "differences", differences=[change.model_dump(mode="json") for change in noted]
-        )
+            HostsCompared(hosts=tables).write_to(self.log)
+        FactsCompared(differences=[*noted]).write_to(self.log)
         compared = {
             table.host: HostComparisonResult(
                 hosts[table.host].before,
@@ -259,8 +257,8 @@ class InvariantEvaluator:
                 )
             )
         if not type(invariant).__module__.startswith("blackstart."):
-            self.log.write(
-                CUSTOM_INVARIANTS, names=sorted({judgement.name for judgement in judged})
+            CustomInvariants(names=sorted({judgement.name for judgement in judged})).write_to(
+                self.log
             )
         return tuple(judged)
 

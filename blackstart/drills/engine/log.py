@@ -12,11 +12,19 @@ from pathlib import Path
 from traceback import format_exception
 from typing import Any
 
-from blackstart.drills.safety.journal import JUDGED, DrillJournal
+from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.journal_steps import (
+    DrillEnd,
+    DrillJudged,
+    JudgementMade,
+    JudgementMeasured,
+    PhaseBegin,
+    PhaseEnd,
+)
 from blackstart.drills.safety.options import DrillObserver, ProgressMessage, ProgressMessageKind
 from blackstart.errors import BlackstartError, JournalError, describe_error
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import MEASURED, Judgement, Verdict, worst
+from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import write_private
@@ -93,7 +101,7 @@ class DrillLogWriter:
     @contextmanager
     def phase(self, name: str, detail: str = "") -> Iterator[None]:
         """Journal and display the start and the end of a drill phase around the block."""
-        self.write("phase.begin", phase=name)
+        PhaseBegin(phase=name).write_to(self)
         self._notify_observer(lambda: self.observer.phase_begin(name, detail))
         ended = "interrupted"
         try:
@@ -101,7 +109,7 @@ class DrillLogWriter:
             ended = "done"
         finally:
             self._notify_observer(lambda: self.observer.phase_end(name, ended))
-            self.write("phase.end", phase=name, ended=ended)
+            PhaseEnd(phase=name, ended=ended).write_to(self)
 
     def note(self, text: str) -> None:
         """Display a progress message, with secrets masked."""
@@ -128,9 +136,10 @@ class DrillLogWriter:
         self.verdicts.append(judgement)
         if judgement.name == EngineVerdictReason.NOT_RECORDED:
             self._reported_losses = len(self.lost)
-        self.write("judgement", **judgement.model_dump(mode="json"))
+        JudgementMade(judgement=judgement).write_to(self)
         if (seconds := judgement.measured_s) is not None:
-            self.write(MEASURED, name=judgement.name, target=judgement.target, seconds=seconds)
+            name, target = judgement.name, judgement.target
+            JudgementMeasured(name=name, target=target, seconds=seconds).write_to(self)
 
     def record_unproven(self, name: EngineVerdictReason, target: str, reason: str) -> None:
         """Record an unproven judgement."""
@@ -172,7 +181,7 @@ class DrillLogWriter:
             self.record_judgement(loss)
         self.is_judged = True
         verdict = worst(judgement.verdict for judgement in self.verdicts)
-        self.write(JUDGED if self.awaits_test else "drill.end", verdict=verdict)
+        (DrillJudged if self.awaits_test else DrillEnd)(verdict=verdict).write_to(self)
 
     def end(self) -> None:
         """Close the journal. Without a test, also notify the observer and judge lost output."""

@@ -4,7 +4,6 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.context import DrillComponent
@@ -34,7 +33,13 @@ from blackstart.drills.safety.guards.blockers import NoKnownBlockerGuard
 from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_open_faults
 from blackstart.drills.safety.guards.path import runs_inside
 from blackstart.drills.safety.guest_logins import plan_with_login
-from blackstart.drills.safety.journal import site_fields
+from blackstart.drills.safety.journal_steps import (
+    NOT_CHAINED,
+    DrillBegin,
+    DrillEnd,
+    GuardAnswer,
+    StrengthChosen,
+)
 from blackstart.drills.safety.lost_journals import close_drills_without_journal
 from blackstart.drills.safety.options import (
     DrillOptions,
@@ -122,43 +127,41 @@ STAND_INS = {
 
 def begin_entry(
     inventory: Inventory, kind: SiteKind, options: DrillOptions, fault: str, targets: Iterable[str]
-) -> dict[str, Any]:
-    """Return the data of a journal's first entry. A real site must be locked."""
-    optional: dict[str, Any] = {
-        "test_id": options.test_id,
-        "run_id": options.run_id,
-        "user_code": options.has_user_code,
-        "unattended": options.unattended,
-        "unwatched": not (options.watched or options.unattended),
-        "inventory": inventory_file(),
-        "schedule": options.schedule,
-        "removals": options.removals,
-        "waived": dict(options.waive),
-        "pending_reboot": options.pending_reboot and options.pending_reboot.model_dump(mode="json"),
-    }
-    if SLOWNESS > 1:
-        is_rack = kind is SiteKind.REAL and inventory.rack is not None
-        optional |= {"slowness": SLOWNESS, "scaled_inventory": is_rack or kind is SiteKind.TWIN}
+) -> DrillBegin:
+    """Return a journal's first entry. A real site must be locked."""
+    is_real = kind is SiteKind.REAL
     parts = {"real": list(inventory.real), "stand_in": list(inventory.stand_ins)}
-    if kind is not SiteKind.REAL:  # only real drills are part of the numbered chain
-        parts = {"real": [], "stand_in": [STAND_INS[kind]]}
-    elif not options.plan_only:
-        optional["chain"] = next_chain_link(options.drills, inventory.site).document()
-    return {
-        "format": DRILL_FORMAT,
-        "scenario": options.scenario,
-        **site_fields(inventory.site, kind),
-        "targets": list(targets),
-        "fault": fault,
-        "budget_s": options.budget_s,
-        "hold_s": inventory.hold,
-        "test": options.test,
-        "by": user_at_host(),
-        "parts": parts,
-        "environment": dict(options.environment),
-        "subjects": [subject.model_dump(mode="json") for subject in subjects_of(inventory)],
-        **{key: value for key, value in optional.items() if value},
-    }
+    is_chained = is_real and not options.plan_only
+    is_emulated = kind is SiteKind.TWIN or (is_real and inventory.rack is not None)
+    return DrillBegin(
+        format=DRILL_FORMAT,
+        scenario=options.scenario,
+        site=kind.qualify(inventory.site),
+        simulated=not is_real,
+        twin_of=inventory.site if kind is SiteKind.TWIN else "",
+        targets=list(targets),
+        fault=fault,
+        budget_s=options.budget_s,
+        hold_s=inventory.hold,
+        test=options.test,
+        by=user_at_host(),
+        parts=parts if is_real else {"real": [], "stand_in": [STAND_INS[kind]]},
+        environment=dict(options.environment),
+        subjects=list(subjects_of(inventory)),
+        test_id=options.test_id,
+        run_id=options.run_id,
+        user_code=options.has_user_code,
+        unattended=options.unattended,
+        unwatched=not (options.watched or options.unattended),
+        inventory=inventory_file(),
+        schedule=options.schedule,
+        removals=options.removals,
+        waived=dict(options.waive),
+        pending_reboot=options.pending_reboot,
+        slowness=max(SLOWNESS, 1.0),
+        scaled_inventory=SLOWNESS > 1 and is_emulated,
+        chain=next_chain_link(options.drills, inventory.site) if is_chained else NOT_CHAINED,
+    )
 
 
 def _plan_fault(site: SiteDrivers, fault: Fault) -> FaultPlan:
@@ -204,7 +207,7 @@ class DrillPreflight(DrillComponent):
         with self._journalling_refusal():
             self._plan_and_run_guards()
         close_all(self.measurements)
-        self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
+        DrillEnd(verdict=Verdict.UNPROVEN, plan_only=True).write_to(self.log)
 
     def admit(self) -> None:
         """Run the guards, wait for a steady state, and start the probes and the measurements.
@@ -231,7 +234,7 @@ class DrillPreflight(DrillComponent):
         faults = self.drill.faults
         targets = dict.fromkeys(fault.target for fault in faults)
         entry = begin_entry(site.inventory, site.kind, self.drill.options, faults[0].name, targets)
-        self.log.write("drill.begin", **entry)
+        entry.write_to(self.log)
         try:
             yield
         except BaseException as error:
@@ -240,7 +243,7 @@ class DrillPreflight(DrillComponent):
             may_need_root = isinstance(error, Refusal | DriverError)
             remedies = site.missing_passwords().values() if may_need_root else ()
             reasons = [*getattr(error, "reasons", [str(error)]), *remedies]
-            self.log.write("drill.end", verdict=Verdict.UNPROVEN, refused=reasons)
+            DrillEnd(verdict=Verdict.UNPROVEN, refused=reasons).write_to(self.log)
             if remedies:
                 raise Refusal(reasons) from error
             raise
@@ -404,11 +407,10 @@ class DrillPreflight(DrillComponent):
         )
         if not any(map(runs_inside, requests)):
             return
-        inside = drill.plan.strength.model_copy(update={"from_inside": True}).model_dump(
-            mode="json"
-        )
-        drill.plans = [drill.plan.with_parameters({strength.KEY: inside}), *drill.plans[1:]]
-        self.log.write(strength.STEP, **inside)
+        inside = drill.plan.strength.model_copy(update={"from_inside": True})
+        parameters = {strength.KEY: inside.model_dump(mode="json")}
+        drill.plans = [drill.plan.with_parameters(parameters), *drill.plans[1:]]
+        StrengthChosen(strength=inside).write_to(self.log)
         if drill.options.plan_only:
             self.log.notice(strength.INSIDE_LIMITS)
         if drill.reboots_own_machine:
@@ -418,7 +420,7 @@ class DrillPreflight(DrillComponent):
         """Journal and display the fault's parameters, and what they leave untested."""
         fault = tuned.fault
         if tuned.strength.values:
-            self.log.write(strength.STEP, **tuned.strength.model_dump(mode="json"))
+            StrengthChosen(strength=tuned.strength).write_to(self.log)
             self.log.note(ProgressMessage(tuned.strength.describe(), ProgressMessageKind.STRENGTH))
         for aspect in tuned.strength.untested:
             self.log.note(ProgressMessage(aspect, ProgressMessageKind.UNTESTED))
@@ -430,13 +432,12 @@ class DrillPreflight(DrillComponent):
     def _run_guards(self, request: SafetyGuardContext) -> Iterator[str]:
         """Run the guards on one plan, journal every result, and yield the refusals."""
         for result in run_guards(request):
-            self.log.write(
-                "guard.answer",
+            GuardAnswer(
                 guard=result.guard,
                 refusal=result.refusal,
                 waived=result.waived,
                 because=result.because,
-            )
+            ).write_to(self.log)
             kind = (
                 ProgressMessageKind.GUARD_REFUSED
                 if result.blocks_drill

@@ -22,7 +22,8 @@ from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.steps import restore_steps
 from blackstart.drills.safety.host_lease import SHORT_TIMEOUT_S, HostLeaseClient, hosts_to_read
-from blackstart.drills.safety.journal import PUT_BACK, DrillJournal, DrillJournalEntry
+from blackstart.drills.safety.journal import DrillJournal, DrillJournalEntry
+from blackstart.drills.safety.journal_steps import RecoverBegin, RecoverEnded
 from blackstart.drills.safety.lost_journals import close_drills_without_journal, is_trusted_user
 from blackstart.drills.safety.open_faults import (
     UnrevertedFault,
@@ -152,9 +153,9 @@ class LeftoverFaultReverter:
             return FaultRevertResult(fault, FaultConfirmation(False, why))
         with closing(BestEffortJournal(fault.journal.parent, self.site.clock)) as journal:
             self._show_message(f"reverting {fault.plan.fault} on {fault.plan.target}")
-            journal.write(PUT_BACK, fault=fault.plan.fault, target=fault.plan.target)
+            RecoverBegin(fault=fault.plan.fault, target=fault.plan.target).write_to(journal)
             proof = self._revert_plan(fault.plan, journal)
-            journal.write("recover.ended", holds=proof.holds, detail=proof.detail)
+            RecoverEnded(holds=proof.holds, detail=proof.detail).write_to(journal)
         moved = () if proof.holds else self._find_moved_nodes(fault.plan)
         return FaultRevertResult(fault, proof, journal.lost, moved)
 

@@ -21,6 +21,7 @@ from blackstart.drills.faults.reminder import (
     wait_reporter,
 )
 from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.safety.journal_steps import RecoveryAwaited
 from blackstart.drivers.time import Deadline
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.pace import paced
@@ -59,7 +60,7 @@ def wait_for_probes(drill: DrillContext) -> float | None:
             drill.hosts.watch_for_losses(deadline.at).find_lost,
         )
         result = waiter.run(deadline.remaining_s(), reverted_at=clock.monotonic())
-        drill.log.write("recover.end", missing=result.missing, lost=dict(result.lost))
+        RecoveryAwaited(missing=result.missing, lost=dict(result.lost)).write_to(drill.log)
         drill.unrecovered = result.missing
         drill.lost_hosts = result.lost
         for reason in result.lost.values():

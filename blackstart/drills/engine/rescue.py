@@ -6,6 +6,7 @@ from pathlib import PurePosixPath
 from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.safety.etc_pve import save_copies
 from blackstart.drills.safety.guard import SafetyGuardContext
+from blackstart.drills.safety.journal_steps import BackupsKnown
 from blackstart.drills.safety.lost_journals import undo_checks
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drivers.base import SiteDrivers
@@ -13,7 +14,6 @@ from blackstart.errors import Refusal
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
 from blackstart.model.hypervisors.restore_points import (
-    KNOWN,
     LatestBackupRecord,
     backup_damage,
     restorable_backups,
@@ -34,8 +34,7 @@ def prepare_for_repair(drill: DrillContext, requests: Sequence[SafetyGuardContex
         undo_checks(drill.plans),
     )
     _save_rescue_files(drill, requests)
-    backups = [backup.model_dump(mode="json") for backup in known_backups(drill.site)]
-    drill.log.write(KNOWN, backups=backups)
+    BackupsKnown(backups=[*known_backups(drill.site)]).write_to(drill.log)
 
 
 def _save_rescue_files(drill: DrillContext, requests: Sequence[SafetyGuardContext]) -> None:

@@ -8,7 +8,7 @@ undo is confirmed *and* its dead-man timer is fully removed; until then further 
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any
 
 from blackstart.drills.faults.base import (
     FaultConfirmation,
@@ -23,22 +23,15 @@ from blackstart.drills.faults.restore.judge import expected_starts, find_repairs
 from blackstart.drills.faults.restore.status import read_started
 from blackstart.drills.faults.restore.steps import restore_steps
 from blackstart.drills.faults.service_reference import ServiceReference
-from blackstart.drills.safety.open_faults import CLOSED
+from blackstart.drills.safety.journal_data import JournalStep, JournalWriter
+from blackstart.drills.safety.journal_steps import FaultClosed, RevertProven, UndoRestarted
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import JournalError, Unreachable, describe_error
 from blackstart.model.results.verdict import Judgement
 
-RESTORED = "fault.restored"
 REVERT_ATTEMPTS = 3
 REVERT_PAUSE_S = 2.0
-
-
-class JournalWriter(Protocol):
-    """Anything that records journal entries: a ``DrillJournal`` or a ``DrillLogWriter``."""
-
-    def write(self, step: str, **data: Any) -> object:
-        """Record one journal entry. Raises ``JournalError`` if that fails."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +105,7 @@ class FaultRollbackRunner:
         if not last.holds:
             self._try_write("fault.revert-unproven", **names, reason=last.detail)
             return last
-        self._try_write("fault.revert-proven", **names, proof=last.detail)
+        self._try_record(RevertProven(fault=plan.fault, target=plan.target, proof=last.detail))
         for leftover in find_leftovers(self.site, plan):
             if leftover not in self.leftovers:
                 self.leftovers.append(leftover)
@@ -133,7 +126,7 @@ class FaultRollbackRunner:
     def report_started(self, labels: Collection[str]) -> None:
         """Journal and display that the undo has started these services or guests."""
         if labels:
-            self._try_write(RESTORED, services=[*labels])
+            self._try_record(UndoRestarted(services=[*labels]))
             text = f"the undo has restarted {', '.join(labels)}"
             self._try_show(ProgressMessage(text, ProgressMessageKind.NOTICE))
 
@@ -156,7 +149,6 @@ class FaultRollbackRunner:
         ``how`` is ``reverted`` or ``untouched``. Raises ``JournalError`` if only the closing entry
         cannot be written.
         """
-        names = {"fault": plan.fault, "target": plan.target}
         if plan.deadman is not None:
             try:
                 left = self.site.deadmen.disarm(plan.deadman)
@@ -170,7 +162,7 @@ class FaultRollbackRunner:
                     f"{where}: the dead-man timer was not fully removed; remaining: "
                     f"{', '.join(left)}",
                 )
-        self.journal.write(CLOSED, **names, how=how)
+        FaultClosed(fault=plan.fault, target=plan.target, how=how).write_to(self.journal)
         outcome = "was never injected" if how == "untouched" else "was reverted"
         rest = (
             f"but {self.leftovers[-1].reason}" if self.leftovers else "and nothing is left behind"
@@ -181,6 +173,10 @@ class FaultRollbackRunner:
         """Write a journal entry, ignoring errors so that the undo continues."""
         with suppress(JournalError):
             self.journal.write(step, **data)
+
+    def _try_record(self, step: JournalStep) -> None:
+        with suppress(JournalError):
+            step.write_to(self.journal)
 
     def _try_show(self, text: str) -> None:
         """Display a message, ignoring errors such as a closed terminal."""

@@ -35,7 +35,6 @@ from blackstart.drills.engine.scenario_errors import (
 )
 from blackstart.drills.engine.scenario_lint import call_condition
 from blackstart.drills.faults.base import (
-    PLAN,
     FaultPlan,
     FaultReversibility,
     SelfHealingFault,
@@ -52,7 +51,15 @@ from blackstart.drills.faults.restore.judge import (
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.safety.guards.rest import record_outages
-from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT, PLANNED
+from blackstart.drills.safety.journal_steps import (
+    BlockAfterBoot,
+    FaultHeld,
+    FaultInjected,
+    FaultInjecting,
+    FaultPlanned,
+    ScenarioNote,
+    StoredPlan,
+)
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
@@ -61,8 +68,6 @@ from blackstart.model.values.durations import format_duration
 from blackstart.pace import normal_timeouts
 from blackstart.runtime.invocation import blackstart_command
 lazy from blackstart.drills.safety.deadman import RETRY_S, DeadManTimerRenewer
-
-NOTE = "scenario.note"
 
 
 class DrillExecutor(DrillComponent):
@@ -125,7 +130,7 @@ class DrillExecutor(DrillComponent):
         self._fault_context.enter_context(normal_timeouts())
         with self.log.phase("arm", "recording the undo steps before injecting the fault"):
             self._needs_rollback = True
-            self.log.write(PLANNED, plan=PLAN.dump_python(drill.plan, mode="json"))
+            FaultPlanned(plan=StoredPlan.of(drill.plan)).write_to(self.log)
             require_still_running(self.site, drill.plan)
             conditions = self._abort_conditions()
             if drill.plan.deadman is not None:
@@ -157,11 +162,11 @@ class DrillExecutor(DrillComponent):
                 measurement.on_injecting()
             drill.began_at = self._clock.monotonic()
             drill.began_wall = self._clock.wall()
-            self.log.write("fault.injecting", fault=plan.fault, target=plan.target)
+            FaultInjecting(fault=plan.fault, target=plan.target).write_to(self.log)
             drill.ending = FaultEnding.ABORTED  # until ``find_ending`` shows otherwise
             suspend_restart_policies(self.site, plan)
             drill.fault.inject(self.site, plan)
-            self.log.write("fault.injected", fault=plan.fault, target=plan.target)
+            FaultInjected(fault=plan.fault, target=plan.target).write_to(self.log)
             for measurement in self._measurements:
                 measurement.on_injected()
             site = reporting_lockouts(self.site, drill.hosts.baselines, self.log.notice)
@@ -193,12 +198,12 @@ class DrillExecutor(DrillComponent):
         plans = self.drill.plans
         booted = [plan.target for plan in plans if kind_of(plan.fault).boots_before_block]
         if booted and not self.log.has_problem:
-            self.log.write(BLOCK_AFTER_BOOT, targets=booted)
+            BlockAfterBoot(targets=booted).write_to(self.log)
             self.log.waiting(f"running the scenario's block, after the boot of {', '.join(booted)}")
 
     def note(self, text: str, data: Mapping[str, object]) -> None:
         """Display a scenario's message and write it to the journal."""
-        self.log.write(NOTE, **data, text=text)
+        ScenarioNote(text=text).write_to(self.log, **data)
         self.log.note(ProgressMessage(text, ProgressMessageKind.SCENARIO))
 
     def hold(self, seconds: float) -> None:
@@ -321,7 +326,7 @@ class DrillExecutor(DrillComponent):
         if not self._is_undo_sent:
             self._is_undo_sent = True
             drill.downtime_s = downtime_s
-            self.log.write("fault.held", withheld_s=round(downtime_s, 3))
+            FaultHeld(withheld_s=round(downtime_s, 3)).write_to(self.log)
         return undo_error
 
     def _poll_during_revert(self) -> None:

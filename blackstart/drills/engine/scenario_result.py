@@ -13,9 +13,9 @@ from blackstart.drills.engine.block_tracking import DrillFailed
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.scenario_errors import judge_error
 from blackstart.drills.safety.journal_append import reopen_journal
+from blackstart.drills.safety.journal_steps import DrillEnd, DrillsCombined, JudgementMade
 from blackstart.drivers.base import Clock
 from blackstart.errors import BlackstartError, Unproven
-from blackstart.model.results import multi_drill
 from blackstart.model.results.multi_drill import DrillOfTest, MultiDrillResult
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
@@ -57,12 +57,12 @@ class PendingDrill:
             with reopen_journal(self.log.directory, self.clock, self.leases) as journal:
                 (self.log.directory / "summary.json").unlink(missing_ok=True)
                 for judgement in self.added[self._saved :]:
-                    journal.write("judgement", **judgement.model_dump(mode="json"))
+                    JudgementMade(judgement=judgement).write_to(journal)
                     self._saved += 1
                 if several is not None:
-                    journal.write(multi_drill.STEP, **several.model_dump(mode="json"))
+                    DrillsCombined(result=several).write_to(journal)
                 if self.log.is_judged:
-                    journal.write("drill.end", verdict=verdict)
+                    DrillEnd(verdict=verdict).write_to(journal)
         except (BlackstartError, OSError) as error:
             self.log.record_lost_output(error)
 

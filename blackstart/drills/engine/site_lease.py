@@ -19,6 +19,7 @@ from blackstart.drills.safety.host_lease import (
     describe_holder,
     hosts_to_read,
 )
+from blackstart.drills.safety.journal_steps import GuardAnswer
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
 from blackstart.drills.safety.site_lock import controller_id, format_holder
 from blackstart.drills.safety.state_directory import user_at_host
@@ -147,7 +148,7 @@ class SiteLease:
         self._statuses.update(statuses)
         refusals = dict(self._refusals(statuses))
         for guard, refusal in refusals.items():
-            self._log.write("guard.answer", guard=guard, refusal=refusal, waived=None, because="")
+            GuardAnswer(guard=guard, refusal=refusal, waived=None, because="").write_to(self._log)
         if refusals:
             raise Refusal([f"{guard}: {refusal}" for guard, refusal in refusals.items()])
 
@@ -192,6 +193,6 @@ class SiteLease:
             # A guest without a login is normal, and needs no warning while others hold the lease.
             if not covered or gaps.keys() & self._readable:
                 self._log.notice(f"{GUARD}: {gap}")
-        self._log.write("guard.answer", guard=GUARD, refusal=None, waived=None, because=because)
+        GuardAnswer(guard=GUARD, refusal=None, waived=None, because=because).write_to(self._log)
         text = f"{GUARD}: {because}" if gaps else f"{GUARD}: passed: {because}"
         self._log.note(ProgressMessage(text, ProgressMessageKind.GUARD_PASSED, guard=GUARD))

@@ -2,29 +2,11 @@
 
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any
 
 from blackstart.drills.safety.journal import FILE_NAME, first_entries, journals, read
+from blackstart.drills.safety.journal_steps import NOT_CHAINED, DrillHashChainLink
 from blackstart.errors import JournalError
-
-
-@dataclass(frozen=True, slots=True)
-class DrillHashChainLink:
-    """A drill's position in its site's chain of drills.
-
-    ``after`` names the previous drill, and ``hash`` is the hash of its last journal entry at the
-    time. Both are empty for the first drill; ``hash`` is also empty if that journal was unreadable.
-    """
-
-    number: int
-    after: str = ""
-    hash: str = ""
-
-    def document(self) -> dict[str, Any]:
-        """Return the link as the dictionary that is stored in a journal."""
-        return asdict(self)
 
 
 def numbered_drills(drills: Path, site: str) -> Iterator[tuple[Path, DrillHashChainLink]]:
@@ -34,10 +16,10 @@ def numbered_drills(drills: Path, site: str) -> Iterator[tuple[Path, DrillHashCh
     """
     links = []
     for journal, begin in first_entries(journals(drills)):
-        with suppress(KeyError, TypeError):  # the journal has no link
-            if str(begin["site"]) == site:
-                links.append((journal.parent, DrillHashChainLink(**begin["chain"])))
-    yield from sorted(links, key=lambda entry: entry[1].number)
+        with suppress(KeyError, TypeError):  # the link is damaged
+            if str(begin.site) == site and begin.chain is not NOT_CHAINED:
+                links.append((begin.chain.number, journal.parent, begin.chain))
+    yield from (entry[1:] for entry in sorted(links, key=lambda entry: entry[0]))
 
 
 def next_chain_link(drills: Path, site: str) -> DrillHashChainLink:
@@ -47,10 +29,10 @@ def next_chain_link(drills: Path, site: str) -> DrillHashChainLink:
     """
     earlier = tuple(numbered_drills(drills, site))
     if not earlier:
-        return DrillHashChainLink(1)
+        return DrillHashChainLink(number=1, after="", hash="")
     directory, last = earlier[-1]
     try:
         head = read(directory / FILE_NAME).entries[-1].hash
     except JournalError, IndexError:
         head = ""
-    return DrillHashChainLink(last.number + 1, directory.name, head)
+    return DrillHashChainLink(number=last.number + 1, after=directory.name, hash=head)

@@ -15,6 +15,18 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from blackstart.drills.safety.journal_data import JournalStep
+from blackstart.drills.safety.journal_steps import (
+    CanaryPlanned,
+    CanaryRecovered,
+    CanaryRemoved,
+    DrillBegin,
+    DrillEnd,
+    DrillJudged,
+    FaultClosed,
+    FaultPlanned,
+    FaultReopened,
+)
 from blackstart.errors import JournalError
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
@@ -24,53 +36,44 @@ lazy from blackstart.runtime.permissions import private_directory, private_file,
 
 GENESIS = "0" * 64
 FILE_NAME = "journal.jsonl"
-SIMULATED = "simulated"
-"""The key in a journal's first entry that is true if the drill was simulated.
-
-Twin drills set it too, so that versions without twin drills do not count them as real.
-"""
-TWIN_OF = "twin_of"
-"""The key in the first entry of a twin drill's journal that names the real site."""
-PLANNED = "fault.planned"
-PUT_BACK = "recover.begin"
-"""The journal step that marks where ``blackstart recover`` took over from a drill."""
-JUDGED = "drill.judged"
-"""The step that ends a ``drill.fault`` block. ``drill.end`` follows when its test has ended."""
-CUSTOM_INVARIANTS, BLOCK_AFTER_BOOT = "invariants.custom", "block.after-boot"
-"""The steps that name a user's invariants, and say that a user's block missed the outage."""
-REBOOTING, RESUMED = "drill.rebooting", "drill.resumed"
-"""The steps between which the machine that runs the drill has rebooted."""
 IN_MEMORY = "the drill is simulated, so nothing real is broken"
 """The waiver that journals store for a refusal that a simulated drill ignores.
 
 Reports recognise such refusals by this exact value, so it must not change.
 """
 VERBATIM_FIELDS = {
-    "drill.begin": ("site", "inventory", TWIN_OF),
-    "fault.planned": ("plan",),
-    "fault.reopened": ("plan",),
-    "fault.closed": ("fault", "target"),
-    "canary.planned": ("name", "host", "path", "directory", "file_system"),
-    "canary.removed": ("name",),
-    "canary.recovered": ("name",),
+    DrillBegin.step: ("site", "inventory", "twin_of"),
+    FaultPlanned.step: ("plan",),
+    FaultReopened.step: ("plan",),
+    FaultClosed.step: ("fault", "target"),
+    CanaryPlanned.step: ("name", "host", "path", "directory", "file_system"),
+    CanaryRemoved.step: ("name",),
+    CanaryRecovered.step: ("name",),
 }
 """The fields that are never masked, by step, because ``recover`` acts on them."""
 BY_HAND = (
     "revert its faults by hand with the rescue commands in the journal, then move the journal "
     "out of this directory"
 )
+_TYPES = {kind.step: kind for kind in JournalStep.declared}
 
 
 @dataclass(frozen=True, slots=True)
 class DrillJournalEntry:
-    """One line of a journal."""
+    """One line of a journal. ``data`` is opaque, so that it can only be read as a typed step."""
 
     seq: int
     wall: float
     at: float
     step: str
-    data: dict[str, Any]
+    data: object
     hash: str
+
+    def read_as[T: JournalStep](self, kind: type[T]) -> T:
+        """Return this entry as a step of the given type."""
+        step = kind.from_document(self.data)
+        vars(step).update(step=self.step, at=self.at, wall=self.wall)
+        return step
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +86,32 @@ class ParsedDrillJournal:
     def of(self, step: str) -> tuple[DrillJournalEntry, ...]:
         """Return all entries with this step name, in order."""
         return tuple(entry for entry in self.entries if entry.step == step)
+
+    @property
+    def steps(self) -> tuple[JournalStep, ...]:
+        """All entries, each as its type."""
+        return tuple(entry.read_as(_TYPES.get(entry.step, JournalStep)) for entry in self.entries)
+
+    @property
+    def begin(self) -> DrillBegin:
+        """The first entry. Raises ``IndexError`` if the journal is empty."""
+        return self.entries[0].read_as(DrillBegin)
+
+    def all[T: JournalStep](self, kind: type[T]) -> tuple[T, ...]:
+        """Return all steps of a type, in order."""
+        return tuple(entry.read_as(kind) for entry in self.of(kind.step))
+
+    def first[T: JournalStep](self, kind: type[T]) -> T | None:
+        """Return the first step of a type, if there is one."""
+        return next(iter(self.all(kind)), None)
+
+    def last[T: JournalStep](self, kind: type[T]) -> T | None:
+        """Return the last step of a type, if there is one."""
+        return next(reversed(self.all(kind)), None)
+
+    def first_or_default[T: JournalStep](self, kind: type[T]) -> T:
+        """Return the first step of a type, or else one whose fields have their defaults."""
+        return self.first(kind) or kind.from_document({})
 
 
 def _entry_hash(prev: str, body: str) -> str:
@@ -129,8 +158,8 @@ class DrillJournal:
     def write(self, step: str, **data: Any) -> DrillJournalEntry:
         """Append one entry and fsync it. Raises ``JournalError`` if the write fails.
 
-        A partly written line is removed before the next one is written, so that the hash chain
-        stays valid.
+        A step that is read back has a type, whose ``write_to`` calls this. A partly written line is
+        removed before the next one is written, so that the hash chain stays valid.
         """
         body = {
             "seq": self._seq,
@@ -219,35 +248,18 @@ def _parse_entry(line: bytes, prev: str) -> DrillJournalEntry | None:
 
 def recorded_verdict(reading: ParsedDrillJournal) -> Verdict:
     """Return a drill's verdict. Until its test has ended, only a failure is certain."""
-    if ends := reading.of("drill.end"):
-        return Verdict(ends[-1].data["verdict"])
-    return worst([Verdict.UNPROVEN, *(Verdict(end.data["verdict"]) for end in reading.of(JUDGED))])
+    if end := reading.last(DrillEnd):
+        return end.verdict
+    return worst([Verdict.UNPROVEN, *(judged.verdict for judged in reading.all(DrillJudged))])
 
 
-def first_entries(files: Iterable[Path]) -> Iterator[tuple[Path, dict[str, Any]]]:
-    """Yield each readable journal with the data of its first entry, without verifying it."""
+def first_entries(files: Iterable[Path]) -> Iterator[tuple[Path, DrillBegin]]:
+    """Yield each readable journal with its first entry, without verifying it."""
     for journal in filter(Path.is_file, files):
         with suppress(OSError, ValueError, LookupError, TypeError):
             with journal.open("rb") as file:
                 begin = dict(json.loads(file.readline())["data"])
-            yield journal, begin
-
-
-def site_fields(site: str, kind: SiteKind) -> dict[str, Any]:
-    """Return the fields of a journal's first entry that say where the drill runs."""
-    fields: dict[str, Any] = {"site": kind.qualify(site)}
-    if kind is not SiteKind.REAL:
-        fields[SIMULATED] = True
-    if kind is SiteKind.TWIN:
-        fields[TWIN_OF] = site
-    return fields
-
-
-def site_kind_in(begin: Mapping[str, Any]) -> SiteKind:
-    """Return where a drill ran, given the data of its journal's first entry."""
-    if TWIN_OF in begin:
-        return SiteKind.TWIN
-    return SiteKind.SIMULATED if begin.get(SIMULATED) is True else SiteKind.REAL
+            yield journal, DrillBegin.from_document(begin)
 
 
 def read_site_kind(path: Path) -> SiteKind:
@@ -262,10 +274,10 @@ def read_site_kind(path: Path) -> SiteKind:
             line = file.readline().removesuffix(b"\n")
     except OSError:
         return SiteKind.REAL
-    if SIMULATED.encode() not in line and TWIN_OF.encode() not in line:  # saves parsing it
+    if b"simulated" not in line and b"twin_of" not in line:  # saves parsing it
         return SiteKind.REAL
     first = _parse_entry(line, GENESIS)
-    return SiteKind.REAL if first is None else site_kind_in(first.data)
+    return SiteKind.REAL if first is None else first.read_as(DrillBegin).kind
 
 
 def journals(root: Path, kind: SiteKind = SiteKind.REAL) -> Iterator[Path]:

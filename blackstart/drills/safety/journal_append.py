@@ -3,16 +3,13 @@
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path
-from typing import Any
 
-from blackstart.drills.safety.journal import FILE_NAME, JUDGED, DrillJournal, read, site_kind_in
+from blackstart.drills.safety.journal import FILE_NAME, DrillJournal, read
+from blackstart.drills.safety.journal_steps import DrillBegin, DrillEnd, DrillJudged
 from blackstart.drills.safety.open_faults import open_plans_in
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.base import Clock
 from blackstart.model.site.site_kind import SiteKind
-
-TOLD = "people.told"
-"""The journal step that records a notification. Another process writes it, on its own clock."""
 
 
 @contextmanager
@@ -24,20 +21,15 @@ def reopen_journal(directory: Path, clock: Clock, leases: Path) -> Iterator[Dril
     ``JournalError``.
     """
     reading = read(directory / FILE_NAME)
-    is_over = bool(reading.of("drill.end") or reading.of(JUDGED)) and not open_plans_in(reading)
-    begin = reading.entries[0].data if reading.entries else {"site": directory.name}
+    has_verdict = reading.first(DrillEnd) or reading.first(DrillJudged)
+    is_over = has_verdict and not open_plans_in(reading)
+    begin = reading.begin if reading.entries else DrillBegin.from_document({})
     locked = (
         nullcontext()
-        if is_over or site_kind_in(begin) is not SiteKind.REAL
-        else hold_site_lock(begin["site"], "adding an entry to a journal", clock, leases)
+        if is_over or begin.kind is not SiteKind.REAL
+        else hold_site_lock(
+            begin.site or directory.name, "adding an entry to a journal", clock, leases
+        )
     )
     with locked, closing(DrillJournal(directory, clock)) as journal:
         yield journal
-
-
-def append_to_finished_journal(
-    directory: Path, clock: Clock, leases: Path, step: str, **data: Any
-) -> None:
-    """Append one entry to the journal of a finished drill. Raises as ``reopen_journal``."""
-    with reopen_journal(directory, clock, leases) as journal:
-        journal.write(step, **data)

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
 
 from pydantic import ValidationError
 
@@ -18,10 +17,16 @@ from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.journal import (
     BY_HAND,
     FILE_NAME,
-    PLANNED,
     ParsedDrillJournal,
     journals,
     read,
+)
+from blackstart.drills.safety.journal_steps import (
+    DrillBegin,
+    FaultClosed,
+    FaultPlanned,
+    FaultReopened,
+    StoredPlan,
 )
 from blackstart.drills.safety.open_drills import (
     read_open_drills,
@@ -30,13 +35,8 @@ from blackstart.drills.safety.open_drills import (
 )
 from blackstart.errors import JournalError
 from blackstart.model.faults.table import faults
-lazy from blackstart.drills.faults.base import PLAN, FaultPlan
+lazy from blackstart.drills.faults.base import FaultPlan
 lazy from blackstart.drills.safety.open_canaries import open_canaries_in
-
-CLOSED = "fault.closed"
-REOPENED = "fault.reopened"
-"""The journal step that replaces the plan of a fault which has left DHCP down, and opens it."""
-
 
 # A dataclass evaluates its annotations. This alias keeps the import lazy.
 type _Plan = FaultPlan
@@ -61,16 +61,16 @@ class UnrevertedFault:
         return f"{self.plan.fault} on {self.plan.target} ({self.journal})"
 
 
-def open_plans_in(reading: ParsedDrillJournal) -> tuple[dict[str, Any], ...]:
-    """Return the raw plans of the faults that one journal leaves open, newest first."""
-    waiting: list[dict[str, Any]] = []
-    for entry in reading.entries:
-        if entry.step in (CLOSED, REOPENED):
-            named = entry.data["plan"] if entry.step == REOPENED else entry.data
-            key = (named["fault"], named["target"])
-            waiting = [plan for plan in waiting if (plan["fault"], plan["target"]) != key]
-        if entry.step in (PLANNED, REOPENED):
-            waiting.append(entry.data["plan"])
+def open_plans_in(reading: ParsedDrillJournal) -> tuple[StoredPlan, ...]:
+    """Return the plans of the faults that one journal leaves open, newest first."""
+    waiting: list[StoredPlan] = []
+    for step in reading.steps:
+        if isinstance(step, FaultClosed | FaultReopened):
+            named = step.plan if isinstance(step, FaultReopened) else step
+            key = (named.fault, named.target)
+            waiting = [plan for plan in waiting if (plan.fault, plan.target) != key]
+        if isinstance(step, FaultPlanned | FaultReopened):
+            waiting.append(step.plan)
     return tuple(reversed(waiting))
 
 
@@ -117,8 +117,8 @@ def find_open_faults(
 
 def _has_no_open_fault(directory: Path) -> bool:
     reading = read(directory / FILE_NAME)
-    with suppress(TypeError):  # written by another version
-        return "site" in reading.of("drill.begin")[0].data and not open_plans_in(reading)
+    with suppress(TypeError, ValueError):  # written by another version
+        return bool(reading.all(DrillBegin)[0].site) and not open_plans_in(reading)
     return False
 
 
@@ -171,27 +171,28 @@ def _open_faults_in_journal(
     ``begun`` means that the drill is known to have started; an empty journal is then an error.
     """
     reading = read(path)
-    begins = reading.of("drill.begin")
-    if not begins and (reading.entries or begun):
+    begin = reading.first(DrillBegin)
+    if begin is None and (reading.entries or begun):
         raise JournalError(
             f"{path}: the journal does not start with a drill.begin entry; {BY_HAND}"
         )
     try:
-        ours = bool(begins) and begins[0].data["site"] == site
-        waiting = open_plans_in(reading) if ours and begins[0].wall >= since else ()
-    except (KeyError, TypeError) as error:  # complete, but written by another version
+        if begin is not None and not begin.site:
+            raise KeyError("site")
+        if begin is None or begin.site != site or begin.wall < since:
+            return
+        waiting, inventory = open_plans_in(reading), begin.inventory
+    except (KeyError, TypeError, ValueError) as error:  # complete, but written by another version
         raise JournalError(
             f"{path}: this version cannot parse an entry ({error!r}); {BY_HAND}"
         ) from error
     for plan in waiting:
-        yield UnrevertedFault(
-            path, site, _parse_plan(path, plan), inventory=begins[0].data.get("inventory")
-        )
+        yield UnrevertedFault(path, site, _parse_plan(path, plan), inventory=inventory)
 
 
-def _parse_plan(path: Path, data: dict[str, Any]) -> FaultPlan:
+def _parse_plan(path: Path, stored: StoredPlan) -> FaultPlan:
     try:
-        plan = PLAN.validate_python(data)
+        plan = stored.parse()
     except ValidationError as error:
         wrong = error.errors()[0]
         raise JournalError(

@@ -1,10 +1,10 @@
 """The identity of a scenario: its pytest node ID within its project."""
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path, PurePosixPath
-from typing import Any
 
+from blackstart.drills.safety.journal_steps import DrillBegin
 from blackstart.model.values.observed import Record
 from blackstart.runtime.shipped import shipped_scenarios
 
@@ -30,9 +30,9 @@ class ScenarioId(Record):
         return cls(node_id=test, exact=False) if "::" in test else None
 
     @classmethod
-    def from_journal(cls, begin: Mapping[str, Any]) -> ScenarioId | None:
-        """Return the identity from the data of a journal's first entry."""
-        return cls.parse(begin.get("test_id", ""), begin.get("test", ""))
+    def from_journal(cls, begin: DrillBegin) -> ScenarioId | None:
+        """Return the identity from a journal's first entry."""
+        return cls.parse(begin.test_id, begin.test or "")
 
     @property
     def path(self) -> PurePosixPath:

@@ -21,11 +21,11 @@ from pathlib import Path, PurePosixPath
 
 lazy from paramiko import Channel
 
-from blackstart.drills.safety.open_canaries import CanaryLocation
 from blackstart.drills.workloads.definitions import CallSchedule, WriteWorkload
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.connection_groups import separate_connections
 from blackstart.errors import DriverError, Rejected, Unreachable
+from blackstart.model.site.canaries import CanaryLocation
 from blackstart.pace import paced, timeout_factor
 lazy from blackstart.drivers.ssh.exchange import CONNECTION_ERRORS
 lazy from blackstart.linux.canaries import CANARY_PREFIX

@@ -7,12 +7,14 @@ from typing import NamedTuple
 
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.journal import FILE_NAME, DrillJournal, journals, read
+from blackstart.drills.safety.journal_steps import CanaryRecovered
 from blackstart.drills.safety.lost_journals import is_trusted_user
-from blackstart.drills.safety.open_canaries import RECOVERED, CanaryLocation, open_canaries_in
+from blackstart.drills.safety.open_canaries import open_canaries_in
 from blackstart.drills.safety.open_drills import read_open_drills
 from blackstart.drills.workloads.canary import CanaryClient
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, JournalError
+from blackstart.model.site.canaries import CanaryLocation
 
 
 class LeftoverCanary(NamedTuple):
@@ -30,8 +32,7 @@ class _OpenCanaries(NamedTuple):
 
 def _read_open_canaries(directory: Path) -> _OpenCanaries:
     reading = read(directory / FILE_NAME)
-    begin = reading.entries[0]
-    return _OpenCanaries(begin.data["site"], begin.wall, open_canaries_in(reading))
+    return _OpenCanaries(reading.begin.site, reading.begin.wall, open_canaries_in(reading))
 
 
 _OPEN = PerDrillResultCache("canaries", _OpenCanaries, _read_open_canaries)
@@ -73,7 +74,7 @@ def remove_leftover_canary(site: SiteDrivers, leftover: LeftoverCanary) -> str:
         message += "; the inventory does not have this canary, so delete its directory yourself"
     try:
         with closing(DrillJournal(leftover.drill, site.clock)) as journal:
-            journal.write(RECOVERED, name=location.name, detail=message)
+            CanaryRecovered(name=location.name, detail=message).write_to(journal)
     except JournalError as error:
         return f"{message}, but {error}"
     return message

@@ -9,8 +9,6 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from blackstart.model.faults.parameters import BY_NAME, DURATION, Value, is_at_least, number
 
-STEP = "fault.strength"
-"""The journal entry that holds a ``FaultStrength``."""
 KEY = "strength"
 """The key of the strength in ``FaultPlan.parameters``."""
 ALLOW_SELF = "--allow-self"

@@ -7,8 +7,6 @@ from blackstart.model.values.observed import Record
 
 LONGEST_BACKUP_S = 12 * 3600.0
 """How long an unfinished backup is assumed to be still running."""
-KNOWN = "backups.known"
-"""The name of the journal step that records each guest's ``LatestBackupRecord``."""
 RESTORE_JUDGEMENT = "copies-well"
 """The invariant in a drill's journal whose targets are the restored guests."""
 UPGRADE_JUDGEMENT = "copies-upgraded"

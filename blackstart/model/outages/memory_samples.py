@@ -2,9 +2,6 @@
 
 from pydantic import BaseModel, ConfigDict
 
-STEP = "memory.sampled"
-"""The journal step that holds a ``MemorySeries``."""
-
 
 class _MemoryRecordBase(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid")

@@ -3,9 +3,6 @@
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
 
-STEP = "reboot.timed"
-"""The journal entry that holds a drill's ``RebootTimes``."""
-
 
 class RebootTimes(Record):
     """The duration of a node's shutdown, and of its next boot.

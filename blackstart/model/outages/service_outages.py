@@ -10,10 +10,6 @@ from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
 lazy from blackstart.model.outages.reboot_times import RebootTimes
 
-STEP = "services.timed"
-"""The journal entry that holds a drill's ``HostOutages``."""
-RESOLVERS_STEP = "resolvers.timed"
-"""The journal entry that holds a drill's ``DnsResolverOutage`` records."""
 SERVICES = "services/"
 """The prefix of the subject that stands for all compared services of a host."""
 Measure = Literal["probes", "services"]

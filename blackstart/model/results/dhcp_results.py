@@ -2,8 +2,6 @@
 
 from blackstart.model.values.observed import Record
 
-STEP = "dhcp.observed"
-"""The journal step that has the results."""
 OFFERED_DNS = "offered-dns-works"
 """The invariant on the name servers and search domains that a DHCP server offers."""
 OFFERED_ROUTES = "offered-routes-work"

@@ -7,8 +7,6 @@ from pydantic import SerializerFunctionWrapHandler, model_serializer
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.values.observed import Record
 
-STEP = "hosts.compared"
-"""The journal entry that holds these records."""
 COPY_OF = "copy of "
 """The start of the ``host`` of a guest's restored copy."""
 NOT_RECONNECTED = "not reconnected"

@@ -4,7 +4,6 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.values.observed import Record
 lazy from blackstart.model.values.text import join_first
 
-STEP = "monitors.compared"
 INVARIANT, CHECK = "monitors-agree", "monitors_agree"
 """The comparison's name in a drill, and in ``verify``."""
 NO_CRITICAL_ALERT = "no_critical_alert_is_firing"

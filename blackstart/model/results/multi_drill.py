@@ -6,8 +6,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
 
-STEP = "test.drills"
-
 
 class DrillOfTest(Record):
     """One drill of a test. ``verdict`` leaves out the other drills, and is ``None`` if refused."""

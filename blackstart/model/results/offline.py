@@ -4,8 +4,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 
 INVARIANT = "works-offline"
-STEP = "offline.compared"
-"""The journal entry that holds an ``OfflineResult``."""
 
 
 class OfflineLoss(Record):

@@ -2,8 +2,6 @@
 
 from blackstart.model.results.fix_record import RecordWithFix
 
-STEP = "drill.still-down"
-
 
 class StillDown(RecordWithFix):
     """A service, mount, guest or node that is down, and the command that brings it back."""

@@ -21,8 +21,6 @@ Format 4 marks a drill that ran on the machine that it affected, and may span it
 Format 5 has doubts among the differences of a host, where format 4 has warnings. It also has
 the updates that awaited a reboot, the kernels before and after it, the schedule that started the
 drill, and the declared services that had been removed."""
-MEASURED = "judgement.measured"
-"""The name of the journal step that records a judgement's ``measured_s``."""
 
 
 class Verdict(StrEnum):

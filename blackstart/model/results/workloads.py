@@ -6,8 +6,6 @@ from typing import Literal
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 
-STEP = "workloads.measured"
-"""The journal step with the results of all workloads."""
 SUBJECT = "workload/"
 """With a workload's name, the subject of its samples."""
 DATA_SURVIVES, WRITES_RESUME = "data-survives", "writes-resume"

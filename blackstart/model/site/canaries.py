@@ -6,6 +6,7 @@ from pydantic import AfterValidator
 
 from blackstart.model.site.sections import InventorySection, Path
 from blackstart.model.values.durations import duration_range_validator
+from blackstart.model.values.observed import Record
 
 MAX_DATA_LOSS = "10m"
 """The longest permitted loss. A drill writes for that long before its fault."""
@@ -32,3 +33,16 @@ class Canary(InventorySection):
     at most 20 MiB there, and removes that directory."""
     max_data_loss: Annotated[float, duration_range_validator("0s", MAX_DATA_LOSS)] = 0.0
     """The last seconds before the fault whose writes may be lost."""
+
+
+class CanaryLocation(Record):
+    """A canary's ``directory`` in ``path``, on the ``file_system`` "MOUNT_POINT TYPE"."""
+
+    name: str
+    host: str
+    path: str
+    directory: str
+    file_system: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.path}/{self.directory} on {self.host}"

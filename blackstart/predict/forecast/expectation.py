@@ -6,10 +6,6 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.observed import Record
 from blackstart.predict.forecast.model import CriticalPath, Forecast, SpeedupSuggestion
 
-SCORED, NOT_MADE = "forecast.scored", "forecast.not-made"
-"""Step names in a drill's journal: the forecast's score, and the reason why there is no forecast.
-"""
-
 
 class ExplainedForecast(Record):
     """A forecast with its critical path and suggested changes.

@@ -21,8 +21,6 @@ WIDE_S, WIDE_RATIO = 600.0, 5.0
 """An interval is useless if it exceeds both this width and this ratio of its ends."""
 PLAN_S, PLAN_RATIO = 60.0, 5.0
 """An interval that exceeds both this width and this ratio is stored, but not printed."""
-STEP = "forecast"
-"""The name of the drill journal step whose data is the ``Forecast``."""
 
 
 class ForecastOperation(Record):

@@ -3,7 +3,21 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from blackstart.drills.safety.journal import JUDGED, DrillJournalEntry
+from blackstart.drills.safety.journal_data import JournalStep
+from blackstart.drills.safety.journal_steps import (
+    DrillJudged,
+    FactsCompared,
+    FaultActive,
+    FaultInactive,
+    FaultProof,
+    GuardAnswer,
+    PhaseBegin,
+    PhaseEnd,
+    RecoverEnded,
+    RevertProven,
+    ScenarioNote,
+    SuiteRan,
+)
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.observe.suites.model import SuiteTestOutcome
@@ -19,16 +33,14 @@ _STAGES = {
     "arm": FAULT,
     "revert": UNDO,
     "recover": RECOVERY,
-    "differences": ASSERTIONS,  # the phase "judge" first waits for the hosts to recover
+    FactsCompared.step: ASSERTIONS,  # the phase "judge" first waits for the hosts to recover
 }
 """The phase or journal step with which each stage begins."""
-_EVENTS = {
-    "fault.active": ("took effect: ", "proof", Verdict.PASS),
-    "fault.inactive": ("had no effect: ", "proof", Verdict.UNPROVEN),
-    "fault.revert-proven": ("confirmed: ", "proof", Verdict.PASS),
-    "scenario.note": ("", "text", Verdict.PASS),
+_PROOFS = {
+    FaultActive: ("took effect", Verdict.PASS),
+    FaultInactive: ("had no effect", Verdict.UNPROVEN),
+    RevertProven: ("confirmed", Verdict.PASS),
 }
-"""The journal steps that are shown, with a prefix, the key of their text, and their verdict."""
 _SUITE_VERDICTS = {
     SuiteTestOutcome.PASSED: Verdict.PASS,
     SuiteTestOutcome.FAILED: Verdict.FAIL,
@@ -90,8 +102,8 @@ def _split_journal(recorded: RecordedDrill, phase_starts: Iterator[float]) -> di
     phase = stage
     position = 0.0
     for entry in recorded.drill_entries:
-        is_phase = entry.step == "phase.begin"
-        name = entry.data["phase"] if is_phase else entry.step
+        is_phase = isinstance(entry, PhaseBegin)
+        name = entry.phase if isinstance(entry, PhaseBegin) else entry.step
         stage.ended = entry.wall
         if is_phase:
             position = next(phase_starts, entry.wall)
@@ -102,9 +114,9 @@ def _split_journal(recorded: RecordedDrill, phase_starts: Iterator[float]) -> di
             stages[title] = stage
         elif is_phase and name != "judge":
             stage.steps.append(phase)
-        elif entry.step == "phase.end":
+        elif isinstance(entry, PhaseEnd):
             phase.ended = entry.wall
-            if entry.data.get("ended", "done") == "done":
+            if entry.ended == "done":
                 phase.verdict = Verdict.PASS
             else:
                 stage.verdict = Verdict.UNPROVEN
@@ -114,22 +126,23 @@ def _split_journal(recorded: RecordedDrill, phase_starts: Iterator[float]) -> di
                 event.began = entry.wall
                 event.ended = entry.wall
             _add_results(stage, events)
-    if recorded.end_entry is None and not recorded.journal.of(JUDGED):
+    if recorded.end_entry is None and not recorded.journal.first(DrillJudged):
         stage.verdict = Verdict.UNPROVEN
         stage.message = "the journal does not record the end of this step"
     return stages
 
 
-def _describe_entry(entry: DrillJournalEntry) -> Iterator[AllureStep]:
-    data = entry.data
-    if entry.step in _EVENTS:
-        prefix, key, verdict = _EVENTS[entry.step]
-        yield AllureStep(f"{prefix}{data.get(key, '')}", verdict)
-    elif entry.step == "guard.answer" and data.get("refusal") and data.get("waived"):
-        yield AllureStep(f"waived {data['guard']}: {data['refusal']}", None)
-    elif entry.step == "suite.ran":
-        for test, outcome, message in data["results"]:
-            title = f"{test} {data['when']} the fault: {outcome}"
+def _describe_entry(entry: JournalStep) -> Iterator[AllureStep]:
+    if isinstance(entry, FaultProof):
+        prefix, verdict = _PROOFS[type(entry)]
+        yield AllureStep(f"{prefix}: {entry.proof}", verdict)
+    elif isinstance(entry, ScenarioNote):
+        yield AllureStep(entry.text, Verdict.PASS)
+    elif isinstance(entry, GuardAnswer) and entry.refusal and entry.waived:
+        yield AllureStep(f"waived {entry.guard}: {entry.refusal}", None)
+    elif isinstance(entry, SuiteRan):
+        for test, outcome, message in entry.results:
+            title = f"{test} {entry.when} the fault: {outcome}"
             yield AllureStep(title, _SUITE_VERDICTS.get(outcome), message)
 
 
@@ -176,12 +189,12 @@ def _judgement_step(judgement: Judgement) -> AllureStep:
     return AllureStep(judgement.target, judgement.verdict, message)
 
 
-def _recover_steps(entries: tuple[DrillJournalEntry, ...]) -> Iterator[AllureStep]:
+def _recover_steps(entries: tuple[JournalStep, ...]) -> Iterator[AllureStep]:
     """Yield the step for a later ``blackstart recover``, if there was one."""
     if entries:
-        holds = all(entry.data["holds"] for entry in entries if entry.step == "recover.ended")
+        holds = all(entry.holds for entry in entries if isinstance(entry, RecoverEnded))
         verdict = (
-            Verdict.PASS if holds and entries[-1].step == "recover.ended" else Verdict.UNPROVEN
+            Verdict.PASS if holds and isinstance(entries[-1], RecoverEnded) else Verdict.UNPROVEN
         )
         title = f"{UNDO}: reverted later by blackstart recover"
         yield AllureStep(title, verdict, "", entries[0].wall, entries[-1].wall, [], entries[0].wall)

@@ -2,7 +2,8 @@
 
 from typing import NamedTuple
 
-from blackstart.drills.safety.journal import PLANNED, ParsedDrillJournal
+from blackstart.drills.safety.journal import ParsedDrillJournal
+from blackstart.drills.safety.journal_steps import FaultPlanned
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
@@ -53,7 +54,7 @@ def applied_budget(
     The scenario's applies instead if it is shorter, or if the drill passed although its recovery
     time ``took_s`` was longer.
     """
-    plans = (entry.data["plan"] for entry in journal.of(PLANNED))
+    plans = (step.plan for step in journal.all(FaultPlanned))
     subjects = affected_subjects(journal, plans)
     if subjects and not summary.twin:
         longest = _budget_of(max(subjects, key=lambda subject: subject.budget_s))

@@ -6,35 +6,42 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from itertools import dropwhile
 from pathlib import Path
-from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
 from blackstart.drills.safety.journal import (
     FILE_NAME,
-    JUDGED,
-    PUT_BACK,
-    RESUMED,
-    TWIN_OF,
-    DrillJournalEntry,
     ParsedDrillJournal,
     read,
-    site_kind_in,
 )
-from blackstart.drills.safety.journal_append import TOLD
-from blackstart.drills.safety.open_canaries import RECOVERED
+from blackstart.drills.safety.journal_data import JournalStep
+from blackstart.drills.safety.journal_steps import (
+    CanaryRecovered,
+    DrillBegin,
+    DrillEnd,
+    DrillJudged,
+    DrillResumed,
+    DrillsCombined,
+    FactsCompared,
+    FaultHeld,
+    FaultPlanned,
+    ItemsStillDown,
+    JudgementMade,
+    PeopleTold,
+    RecoverBegin,
+    StoredPlan,
+    StrengthChosen,
+    UndoRestarted,
+)
 from blackstart.errors import JournalError
-from blackstart.model.faults.strength import STEP as STRENGTH
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
-from blackstart.model.results import multi_drill, still_down
 from blackstart.model.results.still_down import StillDown
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.differences import FactDifference
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.reports.drill.recovery_times import subjects_in
 from blackstart.runtime.invocation import blackstart_command
 
 SAMPLES = "samples.json"
@@ -46,7 +53,6 @@ NO_PICTURES = "no-pictures.txt"
 
 
 _SERIES = TypeAdapter(tuple[ProbeSeries, ...])
-_DIFFERENCES = TypeAdapter(tuple[FactDifference, ...])
 
 
 @dataclass(frozen=True)
@@ -60,34 +66,34 @@ class RecordedDrill:
     unreadable: tuple[str, ...]
 
     @cached_property
-    def begin_entry(self) -> DrillJournalEntry:
+    def begin_entry(self) -> DrillBegin:
         """The first line of the journal."""
-        return self.journal.entries[0]
+        return self.journal.begin
 
     @cached_property
-    def drill_entries(self) -> tuple[DrillJournalEntry, ...]:
+    def drill_entries(self) -> tuple[JournalStep, ...]:
         """The journal entries up to the end of the drill's block.
 
         The test's result is left out, because the rest of the test is no part of the drill's time.
         So is what ``recover`` or a notification added, on another process's clock.
         """
-        entries = self.journal.entries
+        entries = self.journal.steps
         for index, entry in enumerate(entries):
-            if entry.step == JUDGED:
+            if isinstance(entry, DrillJudged):
                 return entries[: index + 1]
-            if entry.step in (PUT_BACK, RECOVERED, TOLD, multi_drill.STEP):
+            if isinstance(entry, RecoverBegin | CanaryRecovered | PeopleTold | DrillsCombined):
                 return entries[:index]
         return entries
 
     @property
-    def recover_entries(self) -> tuple[DrillJournalEntry, ...]:
+    def recover_entries(self) -> tuple[JournalStep, ...]:
         """The journal entries of ``blackstart recover``; empty if it was not needed."""
-        later = dropwhile(lambda entry: entry.step != PUT_BACK, self.journal.entries)
-        others = (TOLD, "judgement", multi_drill.STEP, "drill.end")
-        return tuple(entry for entry in later if entry.step not in others)
+        later = dropwhile(lambda entry: not isinstance(entry, RecoverBegin), self.journal.steps)
+        others = (PeopleTold, JudgementMade, DrillsCombined, DrillEnd)
+        return tuple(entry for entry in later if not isinstance(entry, others))
 
     @property
-    def last_drill_entry(self) -> DrillJournalEntry:
+    def last_drill_entry(self) -> JournalStep:
         """The last journal entry that the drill itself wrote."""
         return self.drill_entries[-1]
 
@@ -101,69 +107,69 @@ class RecordedDrill:
     @property
     def strength(self) -> FaultStrength:
         """The strength of the drill's fault, and how it was observed."""
-        entries, resumed = self.journal.of(STRENGTH), self.first_entry_data(RESUMED)
-        clock = {"timed_from_boot": resumed["firmware_s"] is None} if resumed else {}
-        return FaultStrength.model_validate((entries[-1].data if entries else {}) | clock)
+        chosen, resumed = self.journal.last(StrengthChosen), self.journal.first(DrillResumed)
+        clock = {"timed_from_boot": resumed.firmware_s is None} if resumed else {}
+        return (chosen.strength if chosen else FaultStrength()).model_copy(update=clock)
+
+    @property
+    def plan(self) -> StoredPlan:
+        """The plan of the first fault; an empty one if the drill did not get that far."""
+        planned = self.journal.first(FaultPlanned)
+        return planned.plan if planned else StoredPlan()
+
+    @property
+    def held_s(self) -> float:
+        """For how long the fault was deliberately kept active."""
+        return self.journal.first_or_default(FaultHeld).withheld_s
 
     @property
     def kind(self) -> SiteKind:
         """Where the drill ran."""
-        return site_kind_in(self.begin_entry.data)
+        return self.begin_entry.kind
 
     @property
     def site(self) -> str:
         """The name of the site; for a twin drill, that of the real site."""
-        return str(self.begin_entry.data.get(TWIN_OF) or self.begin_entry.data["site"])
+        return self.begin_entry.twin_of or self.begin_entry.site
 
     @property
-    def end_entry(self) -> DrillJournalEntry | None:
+    def end_entry(self) -> DrillEnd | None:
         """The ``drill.end`` entry; ``None`` if the drill or its test did not finish."""
-        ends = self.journal.of("drill.end")
-        return ends[-1] if ends else None
+        return self.journal.last(DrillEnd)
 
     @property
     def subjects(self) -> tuple[ProbeTargetTreeNode, ...]:
         """The probed subjects, as the inventory declared them."""
-        return subjects_in(self.begin_entry)
+        return tuple(self.begin_entry.subjects)
 
     @property
     def judgements(self) -> tuple[Judgement, ...]:
         """Every judgement in the journal, in order."""
-        found = self.journal.of("judgement")
-        return tuple(Judgement.model_validate(entry.data) for entry in found)
+        return tuple(step.judgement for step in self.journal.all(JudgementMade))
 
     @property
     def differences(self) -> tuple[FactDifference, ...]:
         """All differences between the site before and after the drill, including volatile ones."""
-        steps = self.journal.of("differences")
-        return _DIFFERENCES.validate_python(steps[-1].data["differences"]) if steps else ()
+        compared = self.journal.last(FactsCompared)
+        return tuple(compared.differences) if compared else ()
 
     @property
     def restarted_by_undo(self) -> str:
         """The services that the undo had to start again, as a list for display."""
-        entries = self.journal.of("fault.restored")
-        return ", ".join(name for entry in entries for name in entry.data["services"])
+        return ", ".join(name for step in self.journal.all(UndoRestarted) for name in step.services)
 
     @property
     def still_down(self) -> tuple[StillDown, ...]:
         """What was down when the drill ended."""
-        items = self.first_entry_data(still_down.STEP).get("items", ())
-        return tuple(map(StillDown.model_validate, items))
+        return tuple(self.journal.first_or_default(ItemsStillDown).items)
 
     def command_line(self, words: str) -> str:
         """Return a blackstart command line for this drill's site, to print in its report."""
-        return blackstart_command(words, inventory=self.begin_entry.data.get("inventory"))
+        return blackstart_command(words, inventory=self.begin_entry.inventory)
 
-    def time_of_step(self, step: str) -> float | None:
+    def time_of_step(self, kind: type[JournalStep]) -> float | None:
         """Return when a journal step was first written, in seconds on the drill's clock."""
-        return next((entry.at for entry in self.drill_entries if entry.step == step), None)
-
-    def first_entry_data(self, *steps: str) -> dict[str, Any]:
-        """Return the data of the first journal entry of any of these steps; empty if none."""
-        for entry in self.journal.entries:
-            if entry.step in steps:
-                return entry.data
-        return {}
+        return next((entry.at for entry in self.drill_entries if isinstance(entry, kind)), None)
 
 
 def read_directory(directory: Path) -> RecordedDrill:
@@ -174,7 +180,7 @@ def read_directory(directory: Path) -> RecordedDrill:
     because the drill stopped early.
     """
     journal = read(directory / FILE_NAME)
-    if not journal.entries or journal.entries[0].step != "drill.begin":
+    if not journal.entries or journal.entries[0].step != DrillBegin.step:
         raise JournalError(f"{directory / FILE_NAME}: the journal does not begin with drill.begin")
     unreadable: list[str] = []
     return RecordedDrill(
@@ -193,15 +199,14 @@ def read_site_drills(journals: Iterable[Path], site: str) -> Iterator[RecordedDr
     for journal in sorted(journals):
         with suppress(JournalError):
             recorded = read_directory(journal.parent)
-            if recorded.begin_entry.data["site"] == site:
+            if recorded.begin_entry.site == site:
                 yield recorded
 
 
 def read_subjects(directory: Path) -> tuple[ProbeTargetTreeNode, ...]:
     """Read only the subjects that a drill probed; none if its journal is unreadable."""
     try:
-        begin = read(directory / FILE_NAME).entries[0]
-        return subjects_in(begin)
+        return tuple(read(directory / FILE_NAME).begin.subjects)
     except JournalError, IndexError, ValidationError:
         return ()
 

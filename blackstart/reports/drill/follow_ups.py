@@ -3,7 +3,8 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from blackstart.drills.safety.journal import PLANNED, ParsedDrillJournal
+from blackstart.drills.safety.journal import ParsedDrillJournal
+from blackstart.drills.safety.journal_steps import FaultInjecting, FaultPlanned
 from blackstart.model.outages.samples import ProbeOutage
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.recovery_times import ProbeOutcome, affected_subjects
@@ -24,16 +25,16 @@ class FollowUp(NamedTuple):
 
 def read_follow_ups(journal: ParsedDrillJournal) -> list[FollowUp]:
     """Return the follow-up faults that waited for a recovery. The others overlap the first."""
-    injections = {entry.data.get("target"): entry.at for entry in journal.of("fault.injecting")}
-    plans = (entry.data["plan"] for entry in journal.of(PLANNED)[1:])
+    injections = {step.target: step.at for step in journal.all(FaultInjecting)}
+    plans = (step.plan for step in journal.all(FaultPlanned)[1:])
     return [
         FollowUp(
-            f"{plan['fault']} {plan['target']}",
-            injections[plan["target"]],
+            f"{plan.fault} {plan.target}",
+            injections[plan.target],
             frozenset(subject.name for subject in affected_subjects(journal, [plan])),
         )
         for plan in plans
-        if plan.get("needs") and plan["target"] in injections
+        if plan.needs and plan.target in injections
     ]
 
 

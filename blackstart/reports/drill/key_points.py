@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from blackstart.drills.safety.journal_steps import GuardAnswer
 from blackstart.model.faults.strength import INSIDE_LIMITS
 from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
@@ -115,11 +116,10 @@ def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
 
 def setup_warnings(recorded: RecordedDrill, summary: DrillSummary) -> list[str]:
     """Return the warnings about the inventory, and about how a reboot command ended."""
-    guards = (entry.data for entry in recorded.journal.of("guard.answer"))
-    approvals = (result for result in guards if not result.get("refusal"))
-    remarks = (result.get("because") for result in approvals if result["guard"] == "consent")
+    approvals = (answer for answer in recorded.journal.all(GuardAnswer) if not answer.refusal)
+    remarks = (answer.because for answer in approvals if answer.guard == "consent")
     endings = (item.reason for item in summary.invariants if item.name == REBOOT_COMMAND_WARNING)
-    removals = recorded.begin_entry.data.get("removals")
+    removals = recorded.begin_entry.removals
     return [*dict.fromkeys(filter(None, (removals, *remarks))), *endings]
 
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from xml.etree.ElementTree import Element, SubElement, tostring
 
+from blackstart.drills.safety.journal_steps import FaultHeld, FaultInjecting, MemorySampled
 from blackstart.model.outages.memory_samples import (
-    STEP,
     MemoryPressureImpact,
     MemorySeries,
     MetricBeforeAndDuring,
@@ -103,11 +103,12 @@ def _responses(series: ProbeSeries) -> list[Point]:
 
 def memory_curve_of(recorded: RecordedDrill) -> MemoryCurve | None:
     """Return the samples of a drill that filled memory, and ``None`` for any other drill."""
-    data, injected_at = recorded.first_entry_data(STEP), recorded.time_of_step("fault.injecting")
-    if not data or injected_at is None:
+    sampled = recorded.journal.first(MemorySampled)
+    injected_at = recorded.time_of_step(FaultInjecting)
+    if sampled is None or injected_at is None:
         return None
-    memory = MemorySeries.model_validate(data)
-    reverted_at = recorded.time_of_step("fault.held") or memory.ended_at
+    memory = sampled.series
+    reverted_at = recorded.time_of_step(FaultHeld) or memory.ended_at
     parents = {subject.name: subject.under for subject in recorded.subjects}
 
     def is_on_host(subject: str | None) -> bool:

@@ -12,18 +12,22 @@ from pydantic import ValidationError
 
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
+from blackstart.drills.safety.journal_steps import (
+    FaultHeld,
+    FaultPlanned,
+    ForecastMade,
+    JudgementMeasured,
+    RecoveryAwaited,
+)
 from blackstart.errors import JournalError
 from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import MEASURED
 from blackstart.model.results.workloads import SUBJECT as WORKLOAD
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Observed, Record
 from blackstart.predict.forecast.model import (
     SETTINGS,
-    STEP,
-    Forecast,
     ForecastOperation,
     MeasuredOutage,
     MeasuredOutages,
@@ -121,15 +125,15 @@ def recovery_times_of(summary: DrillSummary, directory: Path) -> RecoveryTimes |
     )
     if entries is None or injected_at is None:
         return None
-    held, plan = entries.of("fault.held")[0].data, entries.of("fault.planned")[0].data["plan"]
+    held, plan = entries.all(FaultHeld)[0], entries.all(FaultPlanned)[0].plan
     back_s: dict[str, float] = {}
     follow_ups = read_follow_ups(entries)
     for probe in summary.probes:
         if probe.distrusted is not None or probe.outage is None or probe.recovered_at is None:
             continue
         if (back_at := recovered_from_first_fault_at(probe, follow_ups, injected_at)) is not None:
-            later_s = plan.get("later_s", {}).get(probe.subject, 0.0)
-            counted_from = injected_at + held.get("withheld_s", 0.0) + later_s
+            later_s = plan.later_s.get(probe.subject, 0.0)
+            counted_from = injected_at + held.withheld_s + later_s
             since_s = round(max(0.0, back_at - counted_from), 3)
             back_s[probe.subject] = max(since_s, back_s.get(probe.subject, 0.0))
     back_s |= {it.subject: it.recovery_s for it in summary.services if it.recovery_s is not None}
@@ -140,10 +144,9 @@ def hold_note(recorded: RecordedDrill, summary: DrillSummary) -> str:
     """Return a note on which deliberate downtime the recovery time excludes, or ""."""
     if summary.twin or not fault_took_effect(summary) or summary.marks.recovered_at is None:
         return ""
-    held_s = recorded.first_entry_data("fault.held").get("withheld_s", 0.0)
-    delays = recorded.first_entry_data("fault.planned").get("plan", {}).get("later_s", {})
+    held_s = recorded.held_s
     excluded = [f"the {format_duration(held_s)} for which the fault was held"] if held_s else []
-    if any(delays.values()):
+    if any(recorded.plan.later_s.values()):
         excluded.append("the planned delays in restoring power")
     if not excluded:
         return ""
@@ -178,36 +181,34 @@ def past_drill(summary: DrillSummary, directory: Path) -> PastDrill | None:
     )
     if entries is None or injected_at is None:
         return None
-    held, planned = entries.of("fault.held"), entries.of("fault.planned")
-    plan, ended = planned[0].data["plan"], entries.of("recover.end")
-    missing = ended[-1].data.get("missing", ()) if ended else ()
+    held, plan = entries.all(FaultHeld)[0], entries.all(FaultPlanned)[0].plan
+    awaited = entries.last(RecoveryAwaited)
+    missing = awaited.missing if awaited else ()
     copies = _restored_copy_times(summary, entries)
     seen, stayed_up = _outages_by_subject(
         summary, injected_at, frozenset(missing), read_follow_ups(entries)
     )
     seen |= _last_service_outages(summary)
     forecast = None
-    with suppress(ValidationError):  # written by another version
-        forecast = next((Forecast.model_validate(it.data) for it in entries.of(STEP)), None)
+    with suppress(ValidationError):  # missing, or written by another version
+        forecast = entries.first_or_default(ForecastMade).forecast
     placed, settings = _read_guest_configuration(directory)
     return PastDrill(
         id=summary.id,
         occasion=ForecastOperation(
             fault=summary.fault,
-            target=plan.get("target", ""),
+            target=plan.target,
             scenario=summary.scenario,
-            blast_radius=plan.get("blast_radius", ()),
-            nodes_down=plan.get("nodes_down", ()),
-            off_s=plan.get("off_s", 0.0),
-            later_s=plan.get("later_s", {}),
-            held=plan.get("reversibility") == "reversible",
+            blast_radius=tuple(plan.blast_radius),
+            nodes_down=tuple(plan.nodes_down),
+            off_s=plan.off_s,
+            later_s=dict(plan.later_s),
+            held=plan.reversibility == "reversible",
             followed=any(it.phase == "follow" for it in summary.phases),
             copies=tuple(name.partition("/")[2] for name in copies),
             options=tuple(summary.strength.options()),
         ),
-        measured=MeasuredOutages(
-            held_s=held[0].data.get("withheld_s", 0.0), seen=seen | copies, stayed_up=stayed_up
-        ),
+        measured=MeasuredOutages(held_s=held.withheld_s, seen=seen | copies, stayed_up=stayed_up),
         placed=placed,
         settings=settings,
         forecast=forecast,
@@ -284,8 +285,8 @@ def _restored_copy_times(
     summary: DrillSummary, entries: journal.ParsedDrillJournal
 ) -> dict[str, MeasuredOutage]:
     """Return the time until each restored copy of a rehearsal was serving, as ``copy/GUEST``."""
-    measured = (entry.data for entry in entries.of(MEASURED))
-    times = {data["target"]: data["seconds"] for data in measured if data["name"] == "copies-well"}
+    measured = entries.all(JudgementMeasured)
+    times = {step.target: step.seconds for step in measured if step.name == "copies-well"}
     return {
         f"copy/{guest}": MeasuredOutage(gone_s=0.0, lower_s=took_s, upper_s=took_s)
         for guest, took_s in (times or dict(_released_copy_times(summary))).items()
@@ -348,7 +349,7 @@ def _read_journal_if_fault_held(
         entries = journal.read(directory / journal.FILE_NAME)
     except JournalError:
         return None
-    return entries if entries.of("fault.held") and entries.of("fault.planned") else None
+    return entries if entries.first(FaultHeld) and entries.first(FaultPlanned) else None
 
 
 def fault_took_effect(summary: DrillSummary) -> bool:

@@ -3,9 +3,8 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from blackstart.drills.safety.journal_steps import OfflineCompared, ResolversTimed
 from blackstart.model.faults.table import kind_of
-from blackstart.model.outages.service_outages import RESOLVERS_STEP, DnsResolverOutage
-from blackstart.model.results import offline
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.dhcp_results import OFFERED_DNS, OFFERED_ROUTES
 from blackstart.model.results.host_comparison import COPY_OF, HostStateDiff
@@ -81,7 +80,7 @@ def rows_of_drill(recorded: RecordedDrill, summary: DrillSummary) -> tuple[Verdi
                     measured.items.append(item)
     if not summary.twin:  # the timing of twins says nothing about the real site
         _add_times(measured, recorded, summary)
-    measured.add_offline(offline.OfflineResult(**recorded.first_entry_data(offline.STEP)))
+    measured.add_offline(recorded.journal.first_or_default(OfflineCompared).result)
     if summary.monitors is not None:
         measured.add_monitors(summary.monitors)
     measured.add_gaps(sum(len(host.uncompared) for host in hosts if host.coverage is not None))
@@ -175,8 +174,7 @@ def _add_resolvers(
 
     ``servers`` has the DNS servers that each host's comparison has counted already.
     """
-    stored = recorded.first_entry_data(RESOLVERS_STEP).get("resolvers", ())
-    resolvers = [DnsResolverOutage.model_validate(entry) for entry in stored]
+    resolvers = recorded.journal.first_or_default(ResolversTimed).resolvers
     for resolver in resolvers:
         is_counted = any(
             not name.startswith(RESOLVER) for name in servers.get(resolver.machine, ())
@@ -211,16 +209,10 @@ def _return_of(probe: ProbeOutcome, back_s: float) -> Iterator[RecoveredReportIt
     yield RecoveredReportItem(question, _name(kind, name), back_s, away_s)
 
 
-def held_s(recorded: RecordedDrill) -> float:
-    """Return for how long the fault was deliberately kept active."""
-    return float(recorded.first_entry_data("fault.held").get("withheld_s", 0.0))
-
-
 def describe_origin(recorded: RecordedDrill) -> str:
     """Name the moment from which all recovery times of a drill count."""
     if recorded.strength.timed_from_boot:
         return "the boot began"
-    delays = recorded.first_entry_data("fault.planned").get("plan", {}).get("later_s", {})
-    if any(delays.values()):
+    if any(recorded.plan.later_s.values()):
         return "power returned to its host"
-    return "the fault ended" if held_s(recorded) else "the fault began"
+    return "the fault ended" if recorded.held_s else "the fault began"

@@ -1,12 +1,10 @@
 """Computes outages and recovery times, as lower and upper bounds, from probe samples."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
-from pydantic import TypeAdapter
-
-from blackstart.drills.safety.journal import DrillJournalEntry, ParsedDrillJournal
+from blackstart.drills.safety.journal import ParsedDrillJournal
+from blackstart.drills.safety.journal_steps import StoredPlan
 from blackstart.model.outages.samples import (
     ProbeOutage,
     ProbeSeries,
@@ -23,7 +21,6 @@ from blackstart.model.values.observed import Record
 
 GUEST = "guest/"
 REACHED_BY = ("icmp", "ssh")
-_SUBJECTS = TypeAdapter(tuple[ProbeTargetTreeNode, ...])
 
 
 class DurationBounds(Record):
@@ -244,17 +241,12 @@ def _compare_with_budget(
     return True, "recovered in time"
 
 
-def subjects_in(begin: DrillJournalEntry) -> tuple[ProbeTargetTreeNode, ...]:
-    """Return the probed subjects that a journal's first entry lists."""
-    return _SUBJECTS.validate_python(begin.data.get("subjects", []))
-
-
 def affected_subjects(
-    journal: ParsedDrillJournal, plans: Iterable[Mapping[str, Any]]
+    journal: ParsedDrillJournal, plans: Iterable[StoredPlan]
 ) -> list[ProbeTargetTreeNode]:
     """Return the subjects in the blast radius of journalled plans, and those that run on them."""
-    subjects = subjects_in(journal.entries[0])
-    radius = {name for plan in plans for name in (plan["target"], *plan.get("blast_radius", ()))}
+    subjects = journal.begin.subjects
+    radius = {name for plan in plans for name in (plan.target, *plan.blast_radius)}
     names = radius | {f"{kind}/{name}" for kind in ("node", "guest") for name in radius}
     # A node's guests are in the radius if the fault affects them.
     return [

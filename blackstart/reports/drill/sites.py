@@ -66,10 +66,10 @@ def review_real_site(
 def _find_inventory(site: str, drill: Path) -> tuple[Inventory | None, str]:
     """Load the inventory that a drill used, which may have moved together with ``reports/``."""
     try:
-        begin = journal.read(drill / journal.FILE_NAME).entries[0].data
+        begin = journal.read(drill / journal.FILE_NAME).begin
     except READ_ERRORS:
         return None, ""
-    recorded = Path(resolve_shipped(str(begin.get("inventory", RACK_INVENTORY))))
+    recorded = Path(resolve_shipped(str(begin.inventory or RACK_INVENTORY)))
     home = drill.absolute().parent.parent.parent
     for file in (recorded, home / recorded.name, home / "inventory" / recorded.name):
         with suppress(BlackstartError, *READ_ERRORS):

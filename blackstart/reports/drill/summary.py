@@ -4,7 +4,7 @@ An interrupted drill is ``unproven``, and its reason says where it stopped and w
 still be active.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from operator import not_
 from pathlib import Path
@@ -20,26 +20,43 @@ from pydantic import (
 )
 
 from blackstart.drills.safety.journal import (
-    BLOCK_AFTER_BOOT,
-    CUSTOM_INVARIANTS,
     IN_MEMORY,
-    JUDGED,
-    REBOOTING,
     recorded_verdict,
+)
+from blackstart.drills.safety.journal_steps import (
+    BlockAfterBoot,
+    CustomInvariants,
+    DhcpObserved,
+    DrillEnd,
+    DrillJudged,
+    DrillRebooting,
+    DrillsCombined,
+    FactsCompared,
+    FaultActive,
+    FaultInactive,
+    FaultInjected,
+    FaultInjecting,
+    FaultStopped,
+    ForecastMade,
+    ForecastScored,
+    GuardAnswer,
+    HostsCompared,
+    MonitorsCompared,
+    PhaseBegin,
+    PhaseEnd,
+    RebootTimed,
+    RevertProven,
+    ServicesTimed,
+    WorkloadsMeasured,
 )
 from blackstart.drills.safety.open_faults import open_plans_in
 from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults.strength import FaultStrength
-from blackstart.model.outages import reboot_times, service_outages
 from blackstart.model.outages.memory_samples import MemoryPressureImpact
 from blackstart.model.outages.reboot_times import RebootTimes
 from blackstart.model.outages.service_outages import HostOutages, Measure
 from blackstart.model.results import (
-    dhcp_results,
     host_comparison,
-    monitor_results,
-    multi_drill,
-    workloads,
 )
 from blackstart.model.results.dhcp_results import DhcpServerResult
 from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
@@ -50,7 +67,7 @@ from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
-from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
+from blackstart.predict.forecast.model import Forecast, ForecastScore
 from blackstart.reports.drill.recovery_times import (
     FaultHoldDuration,
     GuestRecovery,
@@ -59,7 +76,6 @@ from blackstart.reports.drill.recovery_times import (
     summarise_probes,
 )
 lazy from blackstart.model.repairs.stored import migrate_fixes
-lazy from blackstart.predict.forecast.expectation import SCORED
 lazy from blackstart.reports.drill.causes import root_causes_first
 lazy from blackstart.reports.drill.directory import RecordedDrill, read_directory
 lazy from blackstart.reports.drill.memory_curve import memory_curve_of
@@ -316,93 +332,89 @@ def _migrated(summary: DrillSummary) -> DrillSummary:
 
 def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
     """Summarise a drill in the format of its journal, as an evidence pack needs it."""
-    begin, last = recorded.begin_entry, recorded.last_drill_entry
-    injected_at = recorded.time_of_step("fault.injecting") or recorded.time_of_step(
-        "fault.injected"
-    )
+    journal, begin, last = recorded.journal, recorded.begin_entry, recorded.last_drill_entry
+    injected_at = recorded.time_of_step(FaultInjecting) or recorded.time_of_step(FaultInjected)
     seen_until = _probes_stopped_at(recorded)
     outcomes = summarise_probes(recorded.series, injected_at, seen_until)
     open_now = open_plans_in(recorded.journal)
-    plan = recorded.first_entry_data("fault.planned").get("plan", {})
-    held = FaultHoldDuration(
-        recorded.first_entry_data("fault.held").get("withheld_s", 0.0), plan.get("blast_radius", ())
-    )
+    held = FaultHoldDuration(recorded.held_s, recorded.plan.blast_radius)
     recoveries = guest_recovery_times(
         recorded.series, recorded.subjects, injected_at, seen_until, held
     )
     if recorded.kind is SiteKind.TWIN:
         recoveries = tuple(map(_without_budget_verdict, recoveries))
     services = tuple(
-        _with_host_outage(HostOutages.model_validate(host), outcomes, injected_at or 0.0)
-        for host in recorded.first_entry_data(service_outages.STEP).get("hosts", ())
+        _with_host_outage(host, outcomes, injected_at or 0.0)
+        for host in journal.first_or_default(ServicesTimed).hosts
     )
     values = recorded.strength
     curve = memory_curve_of(recorded)
-    monitors = recorded.first_entry_data(monitor_results.STEP)
-    several = recorded.journal.of(multi_drill.STEP)
-    custom = recorded.journal.of(CUSTOM_INVARIANTS)
+    monitors, several = journal.first(MonitorsCompared), journal.last(DrillsCombined)
+    effects = (step for step in journal.steps if isinstance(step, FaultActive | FaultInactive))
     return DrillSummary(
-        format=begin.data.get("format", 1),
+        format=begin.format,
         id=recorded.directory.name,
-        scenario=begin.data["scenario"],
-        test=begin.data.get("test", begin.data["scenario"]),
-        test_id=begin.data.get("test_id", ""),
-        run_id=begin.data.get("run_id", ""),
-        awaits_test=recorded.end_entry is None and bool(recorded.journal.of(JUDGED)),
-        not_run=recorded.first_entry_data("drill.end").get("not_run", ""),
-        several=MultiDrillResult.model_validate(several[-1].data) if several else None,
-        user_code=begin.data.get("user_code", False),
-        custom_invariants=tuple(name for entry in custom for name in entry.data["names"]),
-        block_after_boot=recorded.first_entry_data(BLOCK_AFTER_BOOT).get("targets", ()),
-        workloads=recorded.first_entry_data(workloads.STEP).get("workloads", ()),
-        dhcp=recorded.first_entry_data(dhcp_results.STEP).get("servers", ()),
-        reboot=_validate_or_none(RebootTimes, recorded.first_entry_data(reboot_times.STEP)),
-        pending_reboot=begin.data.get("pending_reboot"),
+        scenario=begin.scenario,
+        test=begin.scenario if begin.test is None else begin.test,
+        test_id=begin.test_id,
+        run_id=begin.run_id,
+        awaits_test=recorded.end_entry is None and bool(recorded.journal.first(DrillJudged)),
+        not_run=journal.first_or_default(DrillEnd).not_run,
+        several=several.result if several else None,
+        user_code=begin.user_code,
+        custom_invariants=tuple(
+            name for step in journal.all(CustomInvariants) for name in step.names
+        ),
+        block_after_boot=tuple(journal.first_or_default(BlockAfterBoot).targets),
+        workloads=tuple(journal.first_or_default(WorkloadsMeasured).workloads),
+        dhcp=tuple(journal.first_or_default(DhcpObserved).servers),
+        reboot=_read_or_none(journal.first(RebootTimed), lambda step: step.times),
+        pending_reboot=begin.pending_reboot,
         site=recorded.site,
-        targets=tuple(begin.data["targets"]),
-        fault=begin.data["fault"],
+        targets=tuple(begin.targets),
+        fault=begin.fault,
         verdict=recorded_verdict(recorded.journal),
         reason=_explain_verdict(recorded, outcomes),
         started=datetime.fromtimestamp(begin.wall, UTC).isoformat(timespec="seconds"),
         began_at=begin.at,
         duration_s=round(last.at - begin.at, 3),
-        budget_s=begin.data["budget_s"],
-        slowness=begin.data.get("slowness", 1.0),
-        scaled_inventory=begin.data.get("scaled_inventory", False),
+        budget_s=begin.budget_s,
+        slowness=begin.slowness,
+        scaled_inventory=begin.scaled_inventory,
         complete=recorded.end_entry is not None,
         plan_only=_is_plan_only(recorded),
         refused=_refusal_reasons(recorded),
-        proof=recorded.first_entry_data("fault.active", "fault.inactive").get("proof"),
+        proof=next((step.proof for step in effects), None),
         marks=FaultMilestones(
             injected_at=injected_at,
-            active_at=recorded.time_of_step("fault.active"),
-            reverted_at=recorded.time_of_step("fault.revert-proven"),
+            active_at=recorded.time_of_step(FaultActive),
+            reverted_at=recorded.time_of_step(RevertProven),
             recovered_at=_last_recovery_time(outcomes, services, injected_at or 0.0),
         ),
         phases=_read_phases(recorded),
         invariants=recorded.judgements,
         guests=recoveries,
         probes=outcomes,
-        compared=bool(recorded.journal.of("differences")),
+        compared=bool(journal.first(FactsCompared)),
         differences=_non_volatile_changes(recorded),
-        hosts=recorded.first_entry_data(host_comparison.STEP).get("hosts", ()),
+        hosts=tuple(journal.first_or_default(HostsCompared).hosts),
         measure="services" if services else "probes",
         services=services,
         strength=values,
         fault_duration_s=(held.seconds or None) if values.values else None,
         memory=None if curve is None else curve.impact(),
-        monitors=MonitoringComparison.model_validate(monitors) if monitors else None,
-        parts=RealAndEmulatedParts.model_validate(begin.data.get("parts", {})),
+        monitors=monitors.comparison if monitors else None,
+        parts=RealAndEmulatedParts.model_validate(begin.parts),
         environment=_drill_environment(recorded),
-        open_faults=tuple(f"{item['fault']} on {item['target']}" for item in open_now),
-        rescue=tuple(plan.get("rescue", ())),
+        open_faults=tuple(f"{plan.fault} on {plan.target}" for plan in open_now),
+        rescue=tuple(recorded.plan.rescue),
         simulated=recorded.kind is SiteKind.SIMULATED,
         twin=recorded.kind is SiteKind.TWIN,
         not_permitted=_refusals_waived_in_simulation(recorded),
-        stop_s=recorded.first_entry_data("fault.stopped").get("stop_s"),
-        forecast=_validate_or_none(Forecast, recorded.first_entry_data(STEP)),
-        score=_validate_or_none(
-            ForecastScore, {"returns": recorded.first_entry_data(SCORED).get("returns")}
+        stop_s=journal.first_or_default(FaultStopped).stop_s,
+        forecast=_read_or_none(journal.first(ForecastMade), lambda step: step.forecast),
+        score=_read_or_none(
+            journal.first(ForecastScored), lambda step: ForecastScore(returns=step.returns)
         ),
     )
 
@@ -416,13 +428,11 @@ def _without_budget_verdict(guest: GuestRecovery) -> GuestRecovery:
     )
 
 
-def _validate_or_none[T: (Forecast, ForecastScore, RebootTimes)](
-    kind: type[T], data: dict[str, Any]
-) -> T | None:
-    """Validate journal data as a model; ``None`` if it is missing or from another version."""
+def _read_or_none[S, T](step: S | None, read: Callable[[S], T]) -> T | None:
+    """Read a step's record; ``None`` if the step is missing or from another version."""
     try:
-        return kind.model_validate(data)
-    except ValidationError:
+        return None if step is None else read(step)
+    except ValidationError, KeyError:
         return None
 
 
@@ -445,10 +455,10 @@ def _read_phases(recorded: RecordedDrill) -> tuple[DrillPhase, ...]:
     open_phases: dict[str, float] = {}
     found: list[DrillPhase] = []
     for entry in recorded.drill_entries:
-        if entry.step == "phase.begin":
-            open_phases[entry.data["phase"]] = entry.at
-        elif entry.step == "phase.end":
-            name = entry.data["phase"]
+        if isinstance(entry, PhaseBegin):
+            open_phases[entry.phase] = entry.at
+        elif isinstance(entry, PhaseEnd):
+            name = entry.phase
             began = open_phases.pop(name, entry.at)
             found.append(DrillPhase(phase=name, began_at=began, ended_at=entry.at))
     found += [
@@ -458,17 +468,17 @@ def _read_phases(recorded: RecordedDrill) -> tuple[DrillPhase, ...]:
 
 
 def _refusal_reasons(recorded: RecordedDrill) -> tuple[str, ...]:
-    return tuple(recorded.end_entry.data.get("refused", ())) if recorded.end_entry else ()
+    return tuple(recorded.end_entry.refused) if recorded.end_entry else ()
 
 
 def _refusals_waived_in_simulation(recorded: RecordedDrill) -> tuple[str, ...]:
-    answers = (entry.data for entry in recorded.journal.of("guard.answer"))
-    said = [f"{it['guard']}: {it['refusal']}" for it in answers if it.get("waived") == IN_MEMORY]
+    waived = (step for step in recorded.journal.all(GuardAnswer) if step.waived == IN_MEMORY)
+    said = [f"{step.guard}: {step.refusal}" for step in waived]
     return tuple(dict.fromkeys(said))
 
 
 def _is_plan_only(recorded: RecordedDrill) -> bool:
-    return bool(recorded.end_entry and recorded.end_entry.data.get("plan_only"))
+    return bool(recorded.end_entry and recorded.end_entry.plan_only)
 
 
 def describe_no_change(*, has_user_code: bool) -> str:
@@ -481,10 +491,10 @@ def _explain_verdict(recorded: RecordedDrill, probes: Iterable[ProbeOutcome]) ->
     verdict = recorded_verdict(recorded.journal)
     if recorded.end_entry is None and verdict is not Verdict.FAIL:
         return _describe_interruption(recorded)
-    unchanged = describe_no_change(has_user_code="user_code" in recorded.begin_entry.data)
+    unchanged = describe_no_change(has_user_code=recorded.begin_entry.user_code)
     if refused := _refusal_reasons(recorded):
         return f"refused, {unchanged}: {'; '.join(refused)}"
-    if reason := recorded.first_entry_data("drill.end").get("not_run"):
+    if reason := recorded.journal.first_or_default(DrillEnd).not_run:
         return f"not run, because the test ended before any fault: {reason}"
     if _is_plan_only(recorded):
         return f"only planned, {unchanged}"
@@ -498,9 +508,9 @@ def _explain_verdict(recorded: RecordedDrill, probes: Iterable[ProbeOutcome]) ->
 
 
 def _describe_interruption(recorded: RecordedDrill) -> str:
-    if recorded.journal.of(JUDGED):
+    if recorded.journal.first(DrillJudged):
         return "the test did not finish: its fault is over, but it is still running or was killed"
-    if recorded.journal.of(REBOOTING) and not recorded.recover_entries:
+    if recorded.journal.first(DrillRebooting) and not recorded.recover_entries:
         return "the drill has rebooted the machine that runs it, and its second half has not ended"
     unfinished = [span.phase for span in _read_phases(recorded) if span.ended_at is None]
     where = f"in phase {unfinished[-1]}, " if unfinished else ""
@@ -559,7 +569,7 @@ def _non_volatile_changes(recorded: RecordedDrill) -> tuple[ChangedFact, ...]:
 
 
 def _drill_environment(recorded: RecordedDrill) -> dict[str, str]:
-    given: dict[str, Any] = recorded.begin_entry.data.get("environment", {})
+    given = recorded.begin_entry.environment
     hosts = recorded.facts_before.hosts if recorded.facts_before else {}
     kernels = {
         f"kernel of {name}": facts.kernel.value

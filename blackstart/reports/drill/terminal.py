@@ -45,7 +45,7 @@ from blackstart.reports.drill.key_points import (
     setup_warnings,
     warnings_of,
 )
-from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_drill
+from blackstart.reports.drill.questions import describe_origin, rows_of_drill
 from blackstart.reports.drill.summary import DrillSummary, describe_no_change, stored_summary
 from blackstart.reports.drill.workloads import describe_unmeasured_loss
 from blackstart.reports.questions import row_lines
@@ -134,7 +134,7 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
         f"the drill {started} and took {format_duration(summary.duration_s)}",
     )
     yield from _strength_lines(summary, fault)
-    if summary.fault_duration_s is None and (lasted_s := held_s(recorded)):
+    if summary.fault_duration_s is None and (lasted_s := recorded.held_s):
         yield LabelledOutputLine(
             "duration", f"{fault} lasted {format_duration(lasted_s)}", brief=True
         )
@@ -433,7 +433,7 @@ def _next_step(recorded: RecordedDrill, summary: DrillSummary) -> str:
     guests = [result.target for result in summary.invariants if result.name == RESTORE_JUDGEMENT]
     selection = retest_arguments(summary.scenario, summary.test, guests)
     arming = () if on_rack else ("--arm", summary.site)
-    waived = recorded.begin_entry.data.get("waived", {})
+    waived = recorded.begin_entry.waived
     waivers = (word for pair in waived.items() for word in ("--waive", "=".join(pair)))
     arguments = shlex.join([*selection, *summary.strength.options(), *waivers, *arming])
     return f"{blackstart_command(arguments)}  # retest after the repair"

@@ -6,8 +6,8 @@ It is built as an element tree, so that text from the site is always escaped.
 from collections.abc import Iterable
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.drills.safety.journal_append import TOLD
-from blackstart.model.hypervisors.restore_points import KNOWN, UPGRADE_JUDGEMENT, LatestBackupRecord
+from blackstart.drills.safety.journal_steps import BackupsKnown, GuardAnswer, PeopleTold
+from blackstart.model.hypervisors.restore_points import UPGRADE_JUDGEMENT
 from blackstart.model.repairs.catalogue import assumptions_of, kinds_of, undo_steps_of
 from blackstart.model.results.fixes import for_pasting
 from blackstart.model.site.site_kind import TWIN_LIMITS
@@ -179,10 +179,10 @@ def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -
         "started",
         f"{summary.formatted_start_time}, ran for {format_duration(summary.duration_s)}",
     )
-    begin = recorded.begin_entry.data
+    begin = recorded.begin_entry
     yield (
         "run by" if summary.twin else "armed by",
-        f"{begin.get('by', 'not recorded')}{', unattended' * bool(begin.get('unattended'))}",
+        f"{begin.by or 'not recorded'}{', unattended' * begin.unattended}",
     )
     yield "drill", f"{summary.id}{f', {standing}' if standing else ''}"
     yield "result", summary.reason
@@ -218,28 +218,21 @@ def _finding_row(item: TrackedFinding) -> Row:
 
 
 def _guard_rows(recorded: RecordedDrill) -> Iterable[Row]:
-    for entry in recorded.journal.of("guard.answer"):
-        refusal, waived = entry.data.get("refusal"), entry.data.get("waived")
-        if refusal and waived:
-            said = f"WAIVED ({waived}): {refusal}"
+    for answer in recorded.journal.all(GuardAnswer):
+        if answer.refusal and answer.waived:
+            yield answer.guard, f"WAIVED ({answer.waived}): {answer.refusal}"
         else:
-            said = refusal or entry.data.get("because") or "no objection"
-        yield str(entry.data["guard"]), said
+            yield answer.guard, answer.refusal or answer.because or "no objection"
 
 
 def _notification_rows(recorded: RecordedDrill) -> Iterable[Row]:
-    found = recorded.journal.of(TOLD)
-    if not any(entry.data["to"] for entry in found):
+    notifications = recorded.journal.all(PeopleTold)
+    if not any(step.to for step in notifications):
         yield "-", "no notification was recorded", "-", "-"
-    for entry in found:
-        for item in entry.data["to"]:
-            arrived = "yes" if item["arrived"] else f"NO: {item['why']}"
-            yield (
-                _format_utc_timestamp(entry.data["sent"]),
-                entry.data["title"],
-                item["service"],
-                arrived,
-            )
+    for step in notifications:
+        for delivery in step.to:
+            arrived = "yes" if delivery.arrived else f"NO: {delivery.why}"
+            yield _format_utc_timestamp(step.sent), step.title, delivery.service, arrived
 
 
 def _format_utc_timestamp(iso: str) -> str:
@@ -247,13 +240,12 @@ def _format_utc_timestamp(iso: str) -> str:
 
 
 def _backup_rows(recorded: RecordedDrill) -> Iterable[Row]:
-    found = recorded.journal.of(KNOWN)
-    if not found:
+    step = recorded.journal.last(BackupsKnown)
+    if step is None:
         yield "-", "not recorded", "-", "-"
-    elif not found[-1].data["backups"]:
+    elif not step.backups:
         yield "-", "the inventory declares no backups and no Proxmox VE", "-", "-"
-    for document in found[-1].data["backups"] if found else ():
-        item = LatestBackupRecord.model_validate(document)
+    for item in step.backups if step else ():
         known = " ".join(filter(None, [item.name, item.note]))
         age = "-" if item.age_s is None else _format_backup_age(item.age_s)
         late = item.age_s is not None and item.age_s > item.rpo_s

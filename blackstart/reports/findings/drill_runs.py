@@ -9,7 +9,7 @@ from itertools import dropwhile, filterfalse, islice, takewhile
 from pathlib import Path
 
 from blackstart.drills.safety import journal
-from blackstart.drills.safety.journal import PLANNED
+from blackstart.drills.safety.journal_steps import FaultPlanned
 from blackstart.drills.safety.scenario_id import REHEARSALS, function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults import strength
@@ -32,7 +32,6 @@ lazy from blackstart.drills.faults.base import (
     AFFECTED,
     COMBINED,
     NOTICES,
-    PLAN,
     PREDICTIONS,
     FaultPlan,
 )
@@ -244,8 +243,8 @@ def _fold_symptoms(
 def stored_plans(directory: Path) -> list[FaultPlan]:
     """Return the plans of a drill's faults; none if its journal cannot be read."""
     try:
-        entries = journal.read(directory / journal.FILE_NAME).of(PLANNED)
-        return [PLAN.validate_python(entry.data["plan"]) for entry in entries]
+        steps = journal.read(directory / journal.FILE_NAME).all(FaultPlanned)
+        return [step.plan.parse() for step in steps]
     except JournalError, ValueError, LookupError:
         return []
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from blackstart.drills.safety.journal import first_entries, journals, read
-from blackstart.drills.safety.journal_append import TOLD
+from blackstart.drills.safety.journal_steps import FaultInjecting, PeopleTold
 from blackstart.errors import JournalError
 from blackstart.model.results.pending_reboot import PendingReboot
 from blackstart.model.values.measurements import mask_measurements
@@ -18,9 +18,8 @@ REBOOT_FAULTS = ("reboot", "guest-reboot")
 def _reboot_drills(drills: Path, site: str, host: str) -> Iterator[tuple[Path, PendingReboot]]:
     """Yield the journal of each reboot drill of a host, newest first, with what was pending."""
     for journal, begin in first_entries(reversed(tuple(journals(drills)))):
-        is_of_host = begin.get("site") == site and host in begin.get("targets", ())
-        if is_of_host and begin.get("fault") in REBOOT_FAULTS:
-            yield journal, PendingReboot(**begin.get("pending_reboot", {"boot_id": ""}))
+        if begin.site == site and host in begin.targets and begin.fault in REBOOT_FAULTS:
+            yield journal, begin.pending_reboot or PendingReboot(boot_id="")
 
 
 def without_tried_reasons(
@@ -37,7 +36,7 @@ def without_tried_reasons(
         if reasons.boot_id != pending.boot_id
     ]
     tried = [reasons.model_copy(update={"has_marker": False}) for _, reasons in earlier]
-    rebooted = (drill for drill in earlier if read(drill[0]).of("fault.injecting"))
+    rebooted = (drill for drill in earlier if read(drill[0]).first(FaultInjecting))
     if pending.has_marker and (latest := next(rebooted, None)):
         journal, reasons = latest
         _, after = stored_states(drills, journal.parent.name, host)
@@ -55,7 +54,7 @@ def is_refusal_known(summary: DrillSummary, drills: Path) -> bool:
         for journal, reasons in _reboot_drills(drills, summary.site, summary.targets[0]):
             if reasons.boot_id not in ("", summary.pending_reboot.boot_id):
                 break
-            deliveries = (to for entry in read(journal).of(TOLD) for to in entry.data["to"])
-            if reasons and {delivery["arrived"] for delivery in deliveries} == {True}:
+            deliveries = (to for step in read(journal).all(PeopleTold) for to in step.to)
+            if reasons and {delivery.arrived for delivery in deliveries} == {True}:
                 notified.update(map(mask_measurements, stored_summary(journal.parent).refused))
     return notified.issuperset(map(mask_measurements, summary.refused))

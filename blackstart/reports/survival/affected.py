@@ -4,8 +4,8 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
+from blackstart.drills.safety.journal_steps import StoredPlan
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.faults.parameters import PROTOCOLS, UNITS
 from blackstart.model.faults.strength import FaultStrength
@@ -39,24 +39,24 @@ _SERVER = re.compile(r"(?://)?(?:\[(.+?)\]|([^:/]+))")
 class FaultScope:
     """The reach of a drill's first fault, whose ``plan`` is given as the journal has it."""
 
-    plan: Mapping[str, Any]
+    plan: StoredPlan
     strength: FaultStrength
     machines: Mapping[str, ObservedMachine]
 
     @cached_property
     def column(self) -> str:
         """The name of the fault in the table."""
-        fault = str(self.plan["fault"])
+        fault = self.plan.fault
         return OOM_KILL if fault == MEMORY and self._service else fault
 
     @property
     def target(self) -> str:
         """The host or site that the fault was applied to."""
-        return str(self.plan["target"])
+        return self.plan.target
 
     @property
     def _service(self) -> Mapping[str, str]:
-        return self.plan.get("parameters", {}).get("service") or {}
+        return self.plan.parameters.get("service") or {}
 
     @property
     def is_shutdown(self) -> bool:
@@ -66,14 +66,14 @@ class FaultScope:
     @property
     def restarts_guests(self) -> bool:
         """Whether the drill itself starts the guests that the OOM killer has killed."""
-        return self.column == MEMORY and "started_by" in self.plan.get("parameters", {})
+        return self.column == MEMORY and "started_by" in self.plan.parameters
 
     @property
     def notes(self) -> tuple[str, ...]:
         """Describe the fault's strength, if that has no recorded values."""
-        if self.column == MEMORY and "newest" in self.plan.get("prior", {}):
+        if self.column == MEMORY and "newest" in self.plan.prior:
             return ("until an OOM kill",)
-        parameters = set(kind_of(str(self.plan["fault"])).parameters) - {UNITS}
+        parameters = set(kind_of(self.plan.fault).parameters) - {UNITS}
         is_unrecorded = parameters and not self.strength.values
         return ("default strength",) if is_unrecorded and self.column != OOM_KILL else ()
 
@@ -82,7 +82,7 @@ class FaultScope:
         """The machines on which the fault affected every service."""
         if not (self.is_shutdown or self.column in _HOST_WIDE):
             return frozenset()
-        names = (self.target, *self.plan.get("nodes_down", ()), *self.plan.get("blast_radius", ()))
+        names = (self.target, *self.plan.nodes_down, *self.plan.blast_radius)
         hosts = {name.removeprefix("node/").removeprefix("guest/") for name in names}
         if self.is_shutdown:
             hosts |= {name for name, machine in self.machines.items() if machine.parent in hosts}
@@ -98,7 +98,7 @@ class FaultScope:
             return (self._service["name"],)
         if self.column not in _OF_SERVICES | _OF_SERVER:
             return ()
-        steps = (*self.plan.get("parameters", {}).get("changes", ()), self.plan.get("prior", {}))
+        steps = (*self.plan.parameters.get("changes", ()), self.plan.prior)
         units = (str(step["unit"]) for step in steps if "unit" in step)
         return tuple(dict.fromkeys(unit for unit in units if unit.endswith(".service")))
 
@@ -118,7 +118,7 @@ class FaultScope:
             and 53 in self._broken_ports
         ):
             return True  # a restart may fall between two queries
-        return service.name in self.plan.get("blast_radius", ()) or service in self._users
+        return service.name in self.plan.blast_radius or service in self._users
 
     def target_for(self, service: ServiceId) -> str:
         """Name what the fault was applied to, unless that is the service itself or its host."""

@@ -8,11 +8,10 @@ from pathlib import Path
 
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import READ_ERRORS, PerDrillResultCache
-from blackstart.drills.safety.journal import PLANNED
+from blackstart.drills.safety.journal_steps import FaultHealed, FaultPlanned, OfflineCompared
 from blackstart.errors import BlackstartError, JournalError
 from blackstart.model.faults.table import faults, kind_of
 from blackstart.model.outages.subjects import ProbeTargetTreeNode, subjects_of
-from blackstart.model.results import offline
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
@@ -150,9 +149,7 @@ def _read_selection(directory: Path) -> _DrillFilter:
     summary = stored_summary(directory)
     judgements = (item for item in summary.invariants if item.verdict is not Verdict.PASS)
     rows = (row for host in summary.hosts for row in host.rows)
-    plans = (
-        entry.data["plan"] for entry in journal.read(directory / journal.FILE_NAME).of(PLANNED)
-    )
+    plans = (step.plan for step in journal.read(directory / journal.FILE_NAME).all(FaultPlanned))
     scopes = (FaultScope(plan, summary.strength, {}) for plan in plans)
     outcome = (
         summary.scenario,
@@ -183,14 +180,13 @@ def _read_outcomes(directory: Path, failed_boots: Collection[str]) -> DrillOutco
     with suppress(*READ_ERRORS):
         summary = stored_summary(directory)
         entries = journal.read(directory / journal.FILE_NAME)
-        plan, *later = (entry.data["plan"] for entry in entries.of(PLANNED))
-        then = tuple(dict.fromkeys(f"{item['fault']} of {item['target']}" for item in later))
+        plan, *later = (step.plan for step in entries.all(FaultPlanned))
+        then = tuple(dict.fromkeys(f"{item.fault} of {item.target}" for item in later))
         reach = FaultScope(plan, summary.strength, machines_of_drill(directory))
-        healed_at = next((entry.at for entry in entries.of("fault.healed")), 0.0)
+        healed_at = entries.first_or_default(FaultHealed).at
         has_failed_later = summary.verdict is not Verdict.FAIL and summary.id in failed_boots
         subjects = read_subjects(directory)
-        results = (offline.OfflineResult(**entry.data) for entry in entries.of(offline.STEP))
-        losses = tuple(loss for result in results for loss in result.losses)
+        losses = tuple(loss for step in entries.all(OfflineCompared) for loss in step.result.losses)
         return DrillOutcomes(
             directory, summary, reach, subjects, then, healed_at, has_failed_later, losses
         )

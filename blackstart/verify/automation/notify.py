@@ -10,9 +10,9 @@ from uuid import uuid4
 
 import click
 
-from blackstart.drills.faults.base import PLAN
-from blackstart.drills.safety.journal import PLANNED, first_entries, journals, recorded_verdict
-from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
+from blackstart.drills.safety.journal import first_entries, journals, recorded_verdict
+from blackstart.drills.safety.journal_append import reopen_journal
+from blackstart.drills.safety.journal_steps import Delivery, FaultPlanned, PeopleTold
 from blackstart.drills.safety.open_drills import awaits_second_half
 from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.drills.safety.state_directory import machine_directory
@@ -142,9 +142,9 @@ def _describe_ending_consents(
     """Warn of each consent of these drills that ends soon, or before one of the next two runs."""
     consents: list[tuple[str, str]] = []
     for drill in recorded:
-        for entry in drill.journal.of(PLANNED):
+        for planned in drill.journal.all(FaultPlanned):
             with suppress(ValueError):
-                consents += PLAN.validate_python(entry.data["plan"]).required_consents
+                consents += planned.plan.parse().required_consents
     try:
         schedule = read_schedule(systemd.unit_files(unit_name(name))[0]) if name else None
         ending = [*find_ending_consents(inventory, consents, schedule, 2)]
@@ -162,7 +162,7 @@ def _describe_next_steps(
     status = read_site_status(inventory, drills)
     subject = f"The schedule {name}" if name else "The drill"
     obstacles = [*find_obstacles(status, recorded, name or "")]
-    is_refused = any(drill.end_entry and drill.end_entry.data.get("refused") for drill in recorded)
+    is_refused = any(drill.end_entry and drill.end_entry.refused for drill in recorded)
     if not name and (is_refused or not obstacles):
         return []
     if is_refused:  # the refusal has its own remedies
@@ -187,14 +187,12 @@ def _record_deliveries(
     deliveries: Sequence[NotificationResult],
 ) -> None:
     """Append the deliveries to each drill's journal, without addresses or secrets."""
-    to = [{"service": it.service, "arrived": not it.error, "why": it.error} for it in deliveries]
-    when = at.isoformat(timespec="seconds")
+    to = [Delivery(service=it.service, arrived=not it.error, why=it.error) for it in deliveries]
+    step = PeopleTold(sent=at.isoformat(timespec="seconds"), title=sent.title, to=to)
     for item in recorded:
         try:
-            leases = machine_directory()
-            append_to_finished_journal(
-                item.directory, SystemClock(), leases, TOLD, sent=when, title=sent.title, to=to
-            )
+            with reopen_journal(item.directory, SystemClock(), machine_directory()) as journal:
+                step.write_to(journal)
         except (BlackstartError, OSError) as error:
             click.echo(f"could not record the notification in {item.directory}: {error}", err=True)
 
@@ -232,7 +230,7 @@ def list_new_journals(drills: Path, earlier: frozenset[Path], run_id: str | None
     """Return the journals that are not among the ``earlier`` ones, nor those of another run."""
     new = {*list_journal_files(drills)} - earlier
     begins = first_entries(new if run_id else ())
-    return new - {journal for journal, begin in begins if begin.get("run_id", run_id) != run_id}
+    return new - {journal for journal, begin in begins if begin.run_id not in ("", run_id)}
 
 
 def _summarize_drills(

@@ -32,11 +32,11 @@ def read_latest_run(drills: Path, site: str, schedule: str) -> list[RecordedDril
     run_id = None
     with suppress(JournalError):
         for journal, begin in first_entries(reversed(tuple(journals(drills)))):
-            if (begin.get("site"), begin.get("schedule")) != (site, schedule):
+            if (begin.site, begin.schedule) != (site, schedule):
                 continue
-            if run and begin.get("run_id") != run_id:
+            if run and begin.run_id != run_id:
                 break
-            run_id = begin.get("run_id")
+            run_id = begin.run_id
             run.append(journal)
     return [*read_site_drills(run, site)]
 
@@ -58,11 +58,11 @@ def find_obstacles(
 def _obstacles_to(
     drill: RecordedDrill, status: SiteStatus, schedule: str, day: date
 ) -> Iterator[str]:
-    inventory, begin = status.inventory, drill.begin_entry.data
+    inventory, begin = status.inventory, drill.begin_entry
     stored = stored_plans(drill.directory)
     plans = stored or [  # a refused drill has recorded none
-        FaultPlan(begin["fault"], target, FaultReversibility.SELF_HEALING, (), ())
-        for target in begin["targets"]
+        FaultPlan(begin.fault, target, FaultReversibility.SELF_HEALING, (), ())
+        for target in begin.targets
     ]
     for plan in plans:
         blockers = drill_blockers(status, plan.fault, plan.target, plan.blast_radius)
@@ -77,12 +77,10 @@ def _obstacles_to(
                 command = consent_command(inventory, host, fault, {}, day)
                 yield f"{host} has no consent to {fault} on {day}; to give it: {command}"
     if schedule and plans:
-        plan, scenario = plans[0], begin["scenario"]
+        plan, scenario = plans[0], begin.scenario
         record = drill.directory.parent, inventory.site, scenario, summary_of(drill).strength
         passes = min(
-            count_watched_passes(
-                *record, begin.get("test_id", ""), plan=plan if stored else None, guest=guest
-            )
+            count_watched_passes(*record, begin.test_id, plan=plan if stored else None, guest=guest)
             for guest in plan.restored_guests or [""]
         )
         if passes < NEEDED:

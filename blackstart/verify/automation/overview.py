@@ -149,7 +149,7 @@ def _describe_schedule(
         yield f"{name}: would be refused on {format_time(due)}"
         yield from (f"  {text}" for text in obstacles)
         return
-    scenarios = [*dict.fromkeys(drill.begin_entry.data["scenario"] for drill in drills)]
+    scenarios = [*dict.fromkeys(drill.begin_entry.scenario for drill in drills)]
     text = f"{name}: runs {join_first(scenarios, MAX_NAMED) or 'its drills'} on {format_time(due)}"
     if IF_REBOOT_PENDING in schedule.words:
         text += ", if an update awaits a reboot"

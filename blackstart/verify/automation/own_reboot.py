@@ -107,7 +107,7 @@ def store_and_notify(
     run_journals = {
         journal
         for journal, begin in first_entries(journals(drills))
-        if begin.get("run_id") == summary.run_id
+        if begin.run_id == summary.run_id
     }
     if run.schedule and run.is_unattended:
         verdict = worst(stored_summary(journal.parent).verdict for journal in run_journals)

@@ -14,6 +14,7 @@ from functools import cached_property, partial
 from math import inf
 
 from blackstart.drills.safety import journal
+from blackstart.drills.safety.journal_steps import FaultInjecting
 from blackstart.errors import JournalError
 from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.coverage import ComparisonCoverage
@@ -487,7 +488,7 @@ def recent_drills(site: str, now: float) -> tuple[tuple[float, float], ...]:
             if now - path.stat().st_mtime > SLOWEST_LOOP_S:
                 continue
             parsed = journal.read(path)
-            injections = parsed.of("fault.injecting")
-            if injections and parsed.entries[0].data.get("site") == site:
+            injections = parsed.all(FaultInjecting)
+            if injections and parsed.begin.site == site:
                 spans.append((now - injections[0].wall, now - parsed.entries[-1].wall))
     return tuple(spans)

@@ -192,8 +192,8 @@ class _RemovalFinder:
         targets = {self.host, guest.node if guest else self.inventory.site}
         with suppress(JournalError):
             for journal, begin in first_entries(reversed(tuple(journals(self.drills)))):
-                subjects = {"", *(item["name"] for item in begin.get("subjects", ()))}
-                is_of_host = not targets.isdisjoint(begin.get("targets", ()))
-                if begin.get("site") == self.inventory.site and is_of_host and probed in subjects:
+                if begin.site != self.inventory.site or targets.isdisjoint(begin.targets):
+                    continue
+                if not probed or any(subject.name == probed for subject in begin.subjects):
                     before, _ = stored_states(self.drills, journal.parent.name, self.host)
                     yield from filter(None, [before])

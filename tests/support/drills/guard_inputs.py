@@ -9,7 +9,7 @@ from blackstart.drills.faults.base import PLAN, Fault
 from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, SafetyGuardResult, run_guards
-from blackstart.drills.safety.journal import PLANNED, DrillJournal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.loader.inventory import load
@@ -57,7 +57,7 @@ def unreverted(drills: Path) -> SafetyGuardContext:
     request = request_for(drills)
     journal = DrillJournal(drills / "earlier", request.site.clock)
     journal.write("drill.begin", site="lab")
-    journal.write(PLANNED, plan=PLAN.dump_python(request.plan, mode="json"))
+    journal.write("fault.planned", plan=PLAN.dump_python(request.plan, mode="json"))
     journal.close()
     return request
 

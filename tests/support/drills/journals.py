@@ -3,14 +3,14 @@
 from contextlib import closing
 from types import SimpleNamespace
 
-from blackstart.drills.safety.journal import PLANNED, DrillJournal
+from blackstart.drills.safety.journal import DrillJournal
 
 CLOCK = SimpleNamespace(wall=lambda: 100.12345, monotonic=lambda: 1.12345)
 
 
 def planned(fault="reboot", target="a1", **more):
     plan = {"fault": fault, "target": target, "blast_radius": [], "rescue": [], **more}
-    return PLANNED, {"plan": plan | {"reversibility": "reversible"}}
+    return "fault.planned", {"plan": plan | {"reversibility": "reversible"}}
 
 
 def write(directory, *steps):

@@ -12,7 +12,7 @@ from textwrap import dedent
 from types import SimpleNamespace
 from xml.etree import ElementTree
 
-from blackstart.drills.safety.journal import JUDGED, DrillJournal, journals
+from blackstart.drills.safety.journal import DrillJournal, journals
 from blackstart.reports.drill.allure_input import stage_results
 from blackstart.reports.drill.allure_results import results_in
 from blackstart.reports.drill.contents import load_report_contents
@@ -161,6 +161,6 @@ class OwnerProject:
         entries[0].data.update(changes)
         clock = SimpleNamespace()
         with closing(DrillJournal(directory, clock)) as journal:
-            for entry in (entry for entry in entries if entry.step != JUDGED):
+            for entry in (entry for entry in entries if entry.step != "drill.judged"):
                 clock.wall, clock.monotonic = partial(float, entry.wall), partial(float, entry.at)
                 journal.write(entry.step, **entry.data)

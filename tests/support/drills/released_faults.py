@@ -2,10 +2,10 @@
 
 from contextlib import closing
 
-from blackstart.drills.safety.journal import PLANNED, DrillJournal
+from blackstart.drills.safety.journal import DrillJournal
 
 
 def leave_open(harness, plan):
     with closing(DrillJournal(harness.drills / "killed", harness.site.clock)) as journal:
         journal.write("drill.begin", site=harness.world.inventory.site)
-        journal.write(PLANNED, plan=plan)
+        journal.write("fault.planned", plan=plan)

@@ -18,7 +18,7 @@ from blackstart.copies.rehearsal.undo import DestroyRestoredGuestStep
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.faults.reboot import LOOK
 from blackstart.drills.faults.restore.steps import RestoreServiceStep
-from blackstart.drills.safety.journal import PLANNED, journals, read
+from blackstart.drills.safety.journal import journals, read
 from blackstart.loader.inventory import load
 from blackstart.model.faults.undo import RedeployComposeProjectStep, StartGuestStep, StartUnitStep
 from blackstart.model.site.inventory import Inventory
@@ -154,7 +154,7 @@ class Room:
     def plan(self, point: str) -> FaultPlan:
         """The plan that the drill wrote down before it touched anything; its first fault's."""
         (journal,) = journals(self.drills(point))
-        planned, *_ = read(journal).of(PLANNED)
+        planned, *_ = read(journal).of("fault.planned")
         return PLAN.validate_python(planned.data["plan"])
 
     def recover(self, point: str) -> subprocess.CompletedProcess[str]:

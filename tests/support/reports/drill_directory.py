@@ -11,10 +11,9 @@ from typing import Any
 
 from blackstart.drills.faults.base import FaultReversibility
 from blackstart.drills.safety.journal import DrillJournal
-from blackstart.model.faults import strength
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages.samples import ProbeSample, ProbeSeries
-from blackstart.model.outages.service_outages import STEP, HostOutages, ServiceOutage
+from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.outages.subjects import ProbeTargetTreeNode, subject
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.snapshots.differences import FactDifference
@@ -160,7 +159,7 @@ def _tell(writer: _Writer, story: Story, directory: Path) -> None:
         writer.at(2.2, "drill.end", verdict="unproven", plan_only=True)
         return
     if story.strength:
-        writer.at(2.1, strength.STEP, **story.strength.model_dump(mode="json"))
+        writer.at(2.1, "fault.strength", **story.strength.model_dump(mode="json"))
     writer.phase("baseline", 2.1, 17.4)
     plan = {
         **named,
@@ -207,7 +206,9 @@ def _tell(writer: _Writer, story: Story, directory: Path) -> None:
     (directory / "samples.json").write_text(_SAMPLES[shape])
     writer.at(112.1, "phase.begin", phase="judge")
     if story.services:
-        writer.at(113.9, STEP, hosts=[host.model_dump(mode="json") for host in story.services])
+        writer.at(
+            113.9, "services.timed", hosts=[host.model_dump(mode="json") for host in story.services]
+        )
     judged = (*(_passes(story) if story.bit else ()), *story.extra)
     for judgement in judged:
         writer.at(114.0, "judgement", **judgement.model_dump(mode="json"))

@@ -11,12 +11,9 @@ from typing import Any
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.loader.inventory import parse
-from blackstart.model.faults import strength
 from blackstart.model.faults.strength import FaultStrength
-from blackstart.model.outages import service_outages
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.outages.subjects import subjects_of
-from blackstart.model.results import host_comparison
 from blackstart.model.results.verdict import Judgement, worst
 from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.drill.summary import write_summary
@@ -175,15 +172,15 @@ class StoredSite:
         about = {"scenario": scenario, "site": "home", "targets": [target], "subjects": subjects}
         steps = [
             ("drill.begin", {**about, "fault": fault, "budget_s": 60.0, **(begin or {})}),
-            *([(strength.STEP, values.model_dump(mode="json"))] if values else []),
+            *([("fault.strength", values.model_dump(mode="json"))] if values else []),
             ("fault.planned", {"plan": plan | {"parameters": parameters or {}}}),
             ("fault.injected", named),
             ("fault.active", named),
             ("fault.held", {"withheld_s": 0.0}),
             ("fault.healed", {}),
             ("fault.closed", {**named, "how": "reverted"}),
-            (service_outages.STEP, {"hosts": [own.model_dump(mode="json") for own in timed]}),
-            (host_comparison.STEP, {"hosts": tables}),
+            ("services.timed", {"hosts": [own.model_dump(mode="json") for own in timed]}),
+            ("hosts.compared", {"hosts": tables}),
             *more_steps,
             *(("judgement", judgement.model_dump(mode="json")) for judgement in judgements),
             ("drill.end", {"verdict": worst(judgement.verdict for judgement in judgements)}),

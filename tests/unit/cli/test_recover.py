@@ -18,7 +18,7 @@ from blackstart.cli.main import blackstart
 from blackstart.drills.faults.base import PLAN as PLAN_ADAPTER
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.safety.deadman import DeadManTimerDriver
-from blackstart.drills.safety.journal import PLANNED, DrillJournal, read
+from blackstart.drills.safety.journal import DrillJournal, read
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandResult, SiteDrivers
@@ -80,7 +80,7 @@ def left_open(here: Path, world: SimulatedSiteState, plan: object = PLAN, **begi
         budget_s=60,
         **begin,
     )
-    journal.write(PLANNED, plan=plan)
+    journal.write("fault.planned", plan=plan)
     journal.close()
     return journal.path
 

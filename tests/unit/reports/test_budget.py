@@ -22,7 +22,7 @@ SCALED = {"slowness": 2.0, "scaled_inventory": True}
 
 def read_drill(tmp_path, **begin):
     recorded = read_directory(make(tmp_path, Story(held_s=0.0, services=nginx_back(95, 95))))
-    recorded.begin_entry.data.update(begin)
+    recorded.begin_entry.document().update(begin)
     return recorded, summary_of(recorded)
 
 
@@ -69,5 +69,5 @@ def test_journal_records_what_was_scaled(tmp_path, monkeypatch, kind):
     options = DrillOptions("test", 60.0, None, tmp_path, tmp_path, tmp_path, plan_only=True)
     inventory = load(ROOT / "inventory/rack-demo.yaml")
     begin = preflight.begin_entry(inventory, kind, options, "reboot", ["pve1"])
-    assert begin["slowness"] == 2.0
-    assert ("scaled_inventory" in begin) is (kind is not SiteKind.SIMULATED)
+    assert begin.slowness == 2.0
+    assert begin.scaled_inventory is (kind is not SiteKind.SIMULATED)

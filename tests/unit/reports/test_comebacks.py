@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from blackstart.drills.safety.journal import FILE_NAME, DrillJournal
-from blackstart.model.results.verdict import MEASURED, Judgement, Verdict
-from blackstart.predict.forecast.model import STEP, Forecast, ForecastOperation
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.predict.forecast.model import Forecast, ForecastOperation
 from blackstart.reports.drill.previous_times import boot_recovery_history, past_drills
 from blackstart.reports.drill.summary import write_summary
 from tests.support.reports.drill_directory import ScriptedClock, Story, make
@@ -71,7 +71,10 @@ def test_past_drill_is_loaded_with_measurements_guest_configuration_and_forecast
     tmp_path: Path,
 ) -> None:
     made = Forecast(occasion=ForecastOperation(fault="reboot"), counted_from="start", returns=())
-    steps = {STEP: made.model_dump(mode="json"), "recover.end": {"missing": ["guest/docker1"]}}
+    steps = {
+        "forecast": made.model_dump(mode="json"),
+        "recover.end": {"missing": ["guest/docker1"]},
+    }
     directory = drill(tmp_path, 1, withheld_s=30.0, steps=steps)
     config = {"startup": "order=1,up=5", "cipassword": "secret"}
     guests = {"maas": {"node": {"value": "pve1"}, "config": {"value": config}}}
@@ -87,7 +90,7 @@ def test_past_drill_is_loaded_with_measurements_guest_configuration_and_forecast
 
 @pytest.mark.extended
 def test_past_drills_list_excludes_simulated_incomplete_and_corrupt_drills(tmp_path: Path) -> None:
-    first = drill(tmp_path, 1, withheld_s=0.0, steps={STEP: {"of": "another version"}})
+    first = drill(tmp_path, 1, withheld_s=0.0, steps={"forecast": {"of": "another version"}})
     (first / "facts-before.json").write_text("[")
     change(drill(tmp_path, 2, withheld_s=0.0), simulated=True)
     change(drill(tmp_path, 3, withheld_s=0.0), complete=False)
@@ -100,7 +103,7 @@ def test_past_drills_list_excludes_simulated_incomplete_and_corrupt_drills(tmp_p
 
 def test_boot_time_of_a_restored_guest_is_read_from_its_journal_step(tmp_path: Path) -> None:
     measured = {"name": "copies-well", "target": "maas", "seconds": 125.5}
-    drill(tmp_path, 1, withheld_s=0.0, steps={MEASURED: measured})
+    drill(tmp_path, 1, withheld_s=0.0, steps={"judgement.measured": measured})
     (past,) = past_drills("rack", tmp_path)
     assert past.measured.seen["copy/maas"].recovery_midpoint_s == 125.5
 

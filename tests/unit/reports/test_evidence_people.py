@@ -8,12 +8,11 @@ import pytest
 
 from blackstart.drills.engine.rescue import known_backups
 from blackstart.drills.safety.journal import DrillJournal
-from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
+from blackstart.drills.safety.journal_append import reopen_journal
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Refusal
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
-from blackstart.model.hypervisors.restore_points import KNOWN
 from blackstart.model.values.observed import Observed
 from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.directory import read_directory
@@ -43,9 +42,8 @@ def packed(directory: Path) -> dict[str, bytes]:
 
 def told(directory: Path, leases: Path, *to: dict[str, object]) -> None:
     sent = "2026-01-01T00:03:00+00:00"
-    append_to_finished_journal(
-        directory, ScriptedClock(), leases, TOLD, sent=sent, title="UNPROVEN rack: x", to=to
-    )
+    with reopen_journal(directory, ScriptedClock(), leases) as journal:
+        journal.write("people.told", sent=sent, title="UNPROVEN rack: x", to=to)
 
 
 def test_evidence_pack_in_format_1_can_still_be_read() -> None:
@@ -127,7 +125,9 @@ def test_evidence_does_not_call_a_backup_missing_when_no_storage_could_be_listed
 
     directory = make(tmp_path / "drills", REFUSED)
     journal = DrillJournal(directory, ScriptedClock())
-    journal.write(KNOWN, backups=[item.model_dump(mode="json") for item in known_backups(site)])
+    journal.write(
+        "backups.known", backups=[item.model_dump(mode="json") for item in known_backups(site)]
+    )
     journal.close()
     cell = cells(packed(directory), "Backups known before the drill")
     at = cell.index("box")

@@ -1,13 +1,15 @@
 """The rows with which a verdict begins count what was observed, under the right question."""
 
 import io
+from dataclasses import replace
 from datetime import date
 
 import pytest
 from rich.console import Console
 
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
-from blackstart.model.outages.service_outages import RESOLVERS_STEP, HostOutages, ServiceOutage
+from blackstart.drills.safety.journal import DrillJournalEntry
+from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.host_comparison import HostStateDiff, HostStateDifference
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -210,12 +212,16 @@ def test_undeclared_dns_server_is_timed_by_its_service():
         ({"result": "untimed"}, "1 of 1; 1 not timed"),
     ],
 )
-def test_probed_resolver_counts_only_with_a_result(recorded, monkeypatch, measured, text):
+def test_probed_resolver_counts_only_with_a_result(recorded, measured, text):
     summary = compared(recorded, host())
     undeclared = [result for result in summary.invariants if result.name == "came-back"]
     summary = summary.model_copy(update={"probes": (), "invariants": undeclared})
-    entries = {RESOLVERS_STEP: {"resolvers": [{"machine": "pihole", "address": "", **measured}]}}
-    monkeypatch.setattr(type(recorded), "first_entry_data", lambda _, step: entries.get(step, {}))
+    data = {"resolvers": [{"machine": "pihole", "address": "", **measured}]}
+    entries = (
+        *recorded.journal.entries,
+        DrillJournalEntry(0, 0.0, 0.0, "resolvers.timed", data, ""),
+    )
+    recorded = replace(recorded, journal=replace(recorded.journal, entries=entries))
     assert f"DNS resolves: {text}" in [*map(str, rows_of_drill(recorded, summary))]
 
 

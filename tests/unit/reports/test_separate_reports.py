@@ -7,13 +7,13 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.report import report
-from blackstart.drills.safety.journal import SIMULATED, TWIN_OF, DrillJournal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.reports.drill import allure_program
 from tests.support.reports.drill_directory import ScriptedClock
 
 
 @pytest.mark.parametrize(
-    ("folder", "begin"), [("simulated", {SIMULATED: True}), ("twin", {TWIN_OF: "home"})]
+    ("folder", "begin"), [("simulated", {"simulated": True}), ("twin", {"twin_of": "home"})]
 )
 def test_printed_command_writes_the_separate_report(tmp_path, monkeypatch, folder, begin):
     monkeypatch.chdir(tmp_path)

@@ -8,7 +8,6 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.drills.safety.journal import TWIN_OF
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.predict.forecast.estimates import operation_key
@@ -117,7 +116,7 @@ def test_required_strength_outlasts_the_failed_drills_directory(site: StoredSite
 
 
 def test_weaker_real_pass_leaves_a_failure_on_twins_open(site: StoredSite) -> None:
-    site.nas_outage(300, change=failing("ledger"), begin={TWIN_OF: "home"})
+    site.nas_outage(300, change=failing("ledger"), begin={"twin_of": "home"})
     site.nas_outage(20)
     assert (len(still_open(site)), len(past(site).failed_twins)) == (1, 1)
     site.nas_outage(300)

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.drills.safety.journal import TWIN_OF
+from blackstart.drills.safety.journal_steps import StoredPlan
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -101,7 +101,9 @@ def test_restart_of_a_dns_server_tries_its_subject_without_a_failed_query(site, 
     site.states["app"]["ports"]["value"]["listeners"]["53/tcp"] = {"unit": "music.service"}
     directory = site.drills / site.break_service("service-restart", unit)
     plan = {"fault": "service-restart", "target": "app", "prior": {"unit": unit}}
-    scope = FaultScope(plan, FaultStrength(), machines_of_drill(directory))
+    scope = FaultScope(
+        StoredPlan.from_document(plan), FaultStrength(), machines_of_drill(directory)
+    )
     assert scope.concerns(ServiceId("app", "dns/ns1")) is is_tried
 
 
@@ -184,7 +186,7 @@ def test_victim_of_full_memory_that_the_undo_started_has_failed(site: StoredSite
 @pytest.mark.parametrize(
     "drill",
     [
-        {"begin": {TWIN_OF: "home"}},
+        {"begin": {"twin_of": "home"}},
         {"begin": {"simulated": True}},
     ],
     ids=["twin", "simulated"],

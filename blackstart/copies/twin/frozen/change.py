@@ -8,11 +8,12 @@ from pathlib import Path
 from typing import ClassVar
 
 from blackstart.copies.twin.frozen.planning import CONSENT
-from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility, manual_command
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility, manual_command
 from blackstart.drills.safety.deadman import DeadManTimerDriver, DeadManTimerRenewer
-from blackstart.drills.safety.journal import PLANNED, DrillJournal
+from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.journal_steps import DrillBegin, FaultClosed, FaultPlanned, StoredPlan
 from blackstart.drills.safety.open_drills import read_open_drills, register_open_drill
-from blackstart.drills.safety.open_faults import CLOSED, unregister_closed_drills
+from blackstart.drills.safety.open_faults import unregister_closed_drills
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import machine_directory, user_at_host
 from blackstart.drivers.base import CommandRunner
@@ -99,8 +100,7 @@ class HostChangeTransaction:
         """
         site, state, clock = self._inventory.site, machine_directory(), SystemClock()
         with closing(DrillJournal(directory, clock)) as journal:
-            journal.write(
-                "drill.begin",
+            DrillBegin(
                 scenario="snapshots for twins",
                 site=site,
                 targets=[self._plan.target],
@@ -108,8 +108,8 @@ class HostChangeTransaction:
                 budget_s=0.0,
                 by=user_at_host(),
                 inventory=inventory_file(),
-            )
-            journal.write(PLANNED, plan=PLAN.dump_python(self._plan, mode="json"))
+            ).write_to(journal)
+            FaultPlanned(plan=StoredPlan.of(self._plan)).write_to(journal)
             try:
                 register_open_drill(state, site, journal.path, [self._plan])
                 self._deadmen.arm(self._deadman, self._plan.undo)
@@ -120,7 +120,9 @@ class HostChangeTransaction:
                     yield
             finally:
                 self._close()
-                journal.write(CLOSED, fault=CONSENT, target=self._plan.target, how="reverted")
+                FaultClosed(fault=CONSENT, target=self._plan.target, how="reverted").write_to(
+                    journal
+                )
                 unregister_closed_drills(state, site)
                 shutil.rmtree(directory, ignore_errors=True)
                 with suppress(OSError):

@@ -6,7 +6,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.drills.engine.preflight import STAND_INS
-from blackstart.drills.safety.journal import DrillJournal, site_fields
+from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.journal_steps import DrillBegin, DrillEnd, JudgementMade
 from blackstart.drills.safety.options import unused_path
 from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.time import SystemClock
@@ -35,11 +36,12 @@ def record_failed_boot(
     site = inventory.site
     directory = unused_path(drills / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{SCENARIO}-{site}")
     with closing(DrillJournal(directory, SystemClock())) as journal:
-        journal.write(
-            "drill.begin",
+        DrillBegin(
             format=DRILL_FORMAT,
             scenario=f"{SCENARIO}[{site}]",
-            **site_fields(site, SiteKind.TWIN),
+            site=SiteKind.TWIN.qualify(site),
+            simulated=True,
+            twin_of=site,
             targets=[site],
             fault="cold-start",
             budget_s=0.0,
@@ -48,7 +50,7 @@ def record_failed_boot(
             parts={"real": [], "stand_in": [STAND_INS[SiteKind.TWIN]]},
             environment=dict(environment),
             subjects=[],
-        )
+        ).write_to(journal)
         for machine, problem, fix in failures:
             judgement = Judgement(
                 name=EngineVerdictReason.FIRST_BOOT,
@@ -56,6 +58,6 @@ def record_failed_boot(
                 verdict=Verdict.FAIL,
                 reason=problem,
             ).with_fix(Fix.parse(fix).on(machine))
-            journal.write("judgement", **judgement.model_dump(mode="json"))
-        journal.write("drill.end", verdict=Verdict.FAIL)
+            JudgementMade(judgement=judgement).write_to(journal)
+        DrillEnd(verdict=Verdict.FAIL).write_to(journal)
     write_files(directory, pictures=False)

@@ -4,17 +4,16 @@ from collections.abc import Collection, Iterator
 
 from blackstart.drills.engine.context import FaultEnding
 from blackstart.drills.engine.measurements.base import Measurement
-from blackstart.drills.faults.base import PLAN, FaultPlan
+from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.dhcp_return import AWAITED_SERVERS, has_dhcp_service
 from blackstart.drills.faults.router_clients import is_dhcp_appliance
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.dhcp_offers_work import changes_by_server, judge_offers
-from blackstart.drills.safety.open_faults import REOPENED
+from blackstart.drills.safety.journal_steps import DhcpObserved, FaultReopened, StoredPlan
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.model.outages.impact import impact
 from blackstart.model.outages.subjects import subject, subjects_at
-from blackstart.model.results import dhcp_results
 from blackstart.model.results.dhcp_results import DhcpServerResult, LeaseExpiry
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -76,8 +75,7 @@ class DhcpServerReporter(Measurement):
             for server in inventory.dhcp
         ]
         if results:
-            servers = [result.model_dump(mode="json", exclude_defaults=True) for result in results]
-            self.log.write(dhcp_results.STEP, servers=servers)
+            DhcpObserved(servers=results).write_to(self.log)
         self._keep_open([server for server in down if self._is_affected(server)])
 
     def _keep_open(self, servers: list[str]) -> None:
@@ -85,7 +83,7 @@ class DhcpServerReporter(Measurement):
         if not servers or self.site.twin:
             return
         plan = self.drill.plan.with_parameters({AWAITED_SERVERS: servers})
-        self.log.write(REOPENED, plan=PLAN.dump_python(plan, mode="json"))
+        FaultReopened(plan=StoredPlan.of(plan)).write_to(self.log)
         if any(
             judgement.name == EngineVerdictReason.NOT_REVERTED for judgement in self.log.verdicts
         ):

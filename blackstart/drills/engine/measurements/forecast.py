@@ -10,11 +10,11 @@ from functools import partial
 from blackstart.drills.engine.forecasting import describe_drill_for_forecast
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.safety.journal_steps import ForecastMade, ForecastScored
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.errors import describe_error
 from blackstart.model.results.verdict import Judgement
-from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, ExplainedForecast
-from blackstart.predict.forecast.model import STEP
+from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.forecast.report import notes
 
 
@@ -49,9 +49,9 @@ class ForecastRecorder(Measurement):
             expectation = ExplainedForecast(error=describe_error(error))
             lines = notes(expectation)
         if expectation.forecast is None:
-            self.log.write(NOT_MADE, reason=expectation.error)
+            self.log.write("forecast.not-made", reason=expectation.error)
         else:
-            self.log.write(STEP, **expectation.forecast.model_dump(mode="json"))
+            ForecastMade(forecast=expectation.forecast).write_to(self.log)
         for line in lines:
             self.log.note(ProgressMessage(line, ProgressMessageKind.FORECAST))
 
@@ -70,4 +70,4 @@ class ForecastRecorder(Measurement):
             self.log.note(f"the recovery forecast could not be scored: {describe_error(error)}")
             return
         if score is not None:
-            self.log.write(SCORED, result=str(score), **score.model_dump(mode="json"))
+            ForecastScored(result=str(score), returns=score.returns).write_to(self.log)

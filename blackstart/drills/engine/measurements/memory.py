@@ -8,8 +8,9 @@ from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.faults.memory_fill import UnmountMemoryFillerStep
 from blackstart.drills.faults.memory_readings import MEMORY_AND_PRESSURE, parse_memory_use
 from blackstart.drills.faults.planned_undo import undo_host
+from blackstart.drills.safety.journal_steps import MemorySampled
 from blackstart.errors import DriverError
-from blackstart.model.outages.memory_samples import STEP, MemorySample, MemorySeries
+from blackstart.model.outages.memory_samples import MemorySample, MemorySeries
 from blackstart.pace import paced
 
 PERIOD_S = 2.0
@@ -64,4 +65,4 @@ class MemorySampler(Measurement):
             ended_at=self.site.clock.monotonic(),
             samples=tuple(self._samples),
         )
-        self.log.write(STEP, **series.model_dump(mode="json"))
+        MemorySampled(series=series).write_to(self.log)

@@ -10,10 +10,11 @@ from blackstart.drills.engine.context import DrillContext, FaultEnding
 from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
 from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.safety.journal_steps import MonitorsCompared
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import impact
-from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitoringComparison
+from blackstart.model.results.monitor_results import INVARIANT, MonitoringComparison
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.text import join_with_and
 from blackstart.observe.monitors.alerting import OutageScope, judge_alerting
@@ -209,7 +210,7 @@ class DrillMonitoringReader(Measurement):
     def _record(self, results: MonitoringComparison, outage: OutageTimes) -> None:
         alerting, _ = judge_alerting([*self._reads], self._scope, outage)
         self.results = results.model_copy(update={"alerting": alerting})
-        self.log.write(STEP, **self.results.model_dump(mode="json"))
+        MonitorsCompared(comparison=self.results).write_to(self.log)
 
     def _losses(self) -> Iterator[HostRegression]:
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()

@@ -21,7 +21,8 @@ from blackstart.drills.engine.reboot_delays import (
 )
 from blackstart.drills.faults.reboot import RebootFault
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.model.outages.reboot_times import STEP, RebootTimes
+from blackstart.drills.safety.journal_steps import RebootTimed
+from blackstart.model.outages.reboot_times import RebootTimes
 from blackstart.model.results.fixes import Fix, join_fixes
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -129,7 +130,9 @@ class RebootTimer(Measurement):
             forced = (delay for delay in self._delays if delay.is_forced_stop)
             warnings = [append_fix(delay.text, self._fix([delay])) for delay in forced]
         if times.delay_s or times.shutdown_s is not None:
-            self.log.write(STEP, **times.model_dump(mode="json") | {"warnings": warnings})
+            RebootTimed(times=times.model_copy(update={"warnings": (*warnings,)})).write_to(
+                self.log
+            )
 
     def _find_late(self, times: RebootTimes) -> Iterator[str]:
         """Yield the names of what would have met its budget without the delay."""

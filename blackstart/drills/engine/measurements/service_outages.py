@@ -6,8 +6,9 @@ from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.faults.base import FaultReversibility
+from blackstart.drills.safety.journal_steps import ResolversTimed, ServicesTimed
 from blackstart.model.faults.table import kind_of
-from blackstart.model.outages.service_outages import RESOLVERS_STEP, STEP, HostOutages
+from blackstart.model.outages.service_outages import HostOutages
 from blackstart.observe.hoststate.changes_builder import display_name
 
 
@@ -63,8 +64,6 @@ class ServiceOutageRecorder(Measurement):
         times = (service.upper_s or 0.0 for host in outages for service in host.services)
         self.last_return_s = max(times, default=0.0)
         if outages:
-            self.log.write(STEP, hosts=[host.model_dump(mode="json") for host in outages])
-        if resolvers := [
-            resolver.model_dump(mode="json") for resolver in self.resolvers.outages(outages)
-        ]:
-            self.log.write(RESOLVERS_STEP, resolvers=resolvers)
+            ServicesTimed(hosts=outages).write_to(self.log)
+        if resolvers := [*self.resolvers.outages(outages)]:
+            ResolversTimed(resolvers=resolvers).write_to(self.log)

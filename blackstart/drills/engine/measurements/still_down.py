@@ -6,11 +6,12 @@ from dataclasses import dataclass
 
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.faults.reminder import wait_reporter
+from blackstart.drills.safety.journal_steps import ItemsStillDown
 from blackstart.drivers.time import wait_for
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.outages.subjects import host_of_subject, subjects_of
 from blackstart.model.results.fixes import Fix
-from blackstart.model.results.still_down import STEP, StillDown
+from blackstart.model.results.still_down import StillDown
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.guests.model import GuestState
@@ -52,8 +53,8 @@ class StillDownReporter(Measurement):
                 drill.hosts.reread(hosts, START_S, wait_reporter(drill.clock, self.log.waiting))
             self._probe_again(PROBE_S if drill.ending.awaits_recovery else START_S)
         finally:  # a halt ends only the waits
-            if items := [item.model_dump(mode="json") for item in self._list_items()]:
-                self.log.write(STEP, items=items)
+            if items := [*self._list_items()]:
+                ItemsStillDown(items=items).write_to(self.log)
 
     def _probe_again(self, timeout_s: float) -> None:
         if not self._silent:

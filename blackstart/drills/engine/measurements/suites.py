@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.safety.journal_steps import SuiteRan
 from blackstart.drills.safety.options import ProgressMessage
 from blackstart.errors import Refusal
 from blackstart.model.faults.table import kind_of
@@ -93,8 +94,8 @@ class DrillTestSuiteRunner(Measurement):
 
     def _report(self, run: PytestSuiteResult, when: str) -> None:
         """Journal a run, and display each test's result and their totals."""
-        results = [[result.test, result.outcome.value, result.message] for result in run.results]
-        self.log.write("suite.ran", suite=run.suite, when=when, results=results, error=run.error)
+        results = [(result.test, result.outcome, result.message) for result in run.results]
+        SuiteRan(suite=run.suite, when=when, results=results, error=run.error).write_to(self.log)
         for result in run.results:
             text = f"{result.test} {when} the fault: {result.outcome}"
             self.log.note(ProgressMessage(text, outcome=result.outcome, message=result.message))

@@ -14,7 +14,7 @@ from blackstart.drills.engine.context import FaultEnding
 from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.safety.open_canaries import PLANNED, REMOVED, CanaryLocation
+from blackstart.drills.safety.journal_steps import CanaryPlanned, CanaryRemoved, WorkloadsMeasured
 from blackstart.drills.workloads.canary import TIMEOUT_S, CanaryClient, directory_name
 from blackstart.drills.workloads.canary_scope import affected_canaries
 from blackstart.drills.workloads.running import POLL_S, RunningWorkload
@@ -23,6 +23,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Refusal
 from blackstart.model.results import workloads as results
 from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.canaries import CanaryLocation
 from blackstart.model.values.durations import format_duration, format_time_left
 from blackstart.runtime.invocation import blackstart_command
 lazy from blackstart.drills.workloads.causes import LossExplainer
@@ -74,7 +75,7 @@ class DrillWorkloads(Measurement):
         if errors := self._call_canaries(CanaryClient.locate, self._canaries):
             raise Refusal([self._refusal(name, str(error)) for name, error in errors.items()])
         for name, canary in self._canaries.items():
-            self.log.write(PLANNED, **canary.location.model_dump())
+            CanaryPlanned(location=canary.location).write_to(self.log)
             self._to_remove.append(name)
             workload = canary.workload(self.site.inventory.canaries[name].max_data_loss)
             self._running.append(RunningWorkload(workload, self.drill.clock.inner))
@@ -125,8 +126,7 @@ class DrillWorkloads(Measurement):
         goal = "to return every acknowledged write"
         self._wait(goal, lambda running: running.is_reading(window, give_up_at), window.deadline)
         judged = [running.judge(window, stopped_at) for running in self._running]
-        measured = [result.model_dump(mode="json") for _, result in judged]
-        self.log.write(results.STEP, workloads=measured)
+        WorkloadsMeasured(workloads=[result for _, result in judged]).write_to(self.log)
         explainer = LossExplainer(self.site, drill.plans)
         self._judgements = [
             explainer.explain(judgement, self._canaries.get(judgement.target))
@@ -169,7 +169,7 @@ class DrillWorkloads(Measurement):
                 text = f"cannot remove {self._canaries[name].location}: {errors[name]}; later, run"
                 self.log.notice(f"{text}: {blackstart_command('recover')}")
             else:
-                self.log.write(REMOVED, name=name)
+                CanaryRemoved(name=name).write_to(self.log)
         for canary in self._canaries.values():
             canary.close()
         self._save_writes([running for running in self._running if running.acknowledged])

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.drills.safety.journal import DrillJournalEntry
+from blackstart.drills.safety.journal_steps import DrillRebooting
 from blackstart.drivers.operating_system import has_time_server, read_boot_start_s
 from blackstart.drivers.time import SystemClock, wait_for
 
@@ -67,18 +67,18 @@ def read_clock_sources() -> list[str]:
     return sources + [NTP] * has_time_server()
 
 
-def measure_gap(rebooting: DrillJournalEntry, began_at: float, shutdown_record: str) -> RebootGap:
+def measure_gap(rebooting: DrillRebooting, began_at: float, shutdown_record: str) -> RebootGap:
     """Time the reboot that began with a journal entry, given what its shutdown has recorded."""
     clock, boot_start_s = SystemClock(), read_boot_start_s()
     shutdown_s = firmware_s = None
     boot_began_at = began_at
     with suppress(ValueError):  # the record is missing, or truncated by a power loss
         uptime_s, stopped_wall = map(float, shutdown_record.split(","))
-        if uptime_s - rebooting.data["uptime_s"] <= MAX_SHUTDOWN_S:
-            shutdown_s = round(uptime_s - rebooting.data["uptime_s"], 2)
+        if uptime_s - rebooting.uptime_s <= MAX_SHUTDOWN_S:
+            shutdown_s = round(uptime_s - rebooting.uptime_s, 2)
     if shutdown_s is not None:
         has_same_kernel = boot_start_s > rebooting.at
-        if has_same_kernel or _is_clock_confirmed(rebooting.data["clock_sources"]):
+        if has_same_kernel or _is_clock_confirmed(rebooting.clock_sources):
             gap_s = clock.wall() - (clock.monotonic() - boot_start_s) - stopped_wall
             if gap_s >= -TOLERANCE_S:
                 firmware_s = round(max(gap_s, 0.0), 2)

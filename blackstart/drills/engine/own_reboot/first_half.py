@@ -17,7 +17,7 @@ from blackstart.drills.engine.run import DrillExecutor
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.boot_state import BITE_WINDOW_S, try_read_boot
 from blackstart.drills.invariants.base import Invariant
-from blackstart.drills.safety.journal import REBOOTING
+from blackstart.drills.safety.journal_steps import DrillRebooting, FaultInjecting
 from blackstart.drills.safety.open_drills import CHECKPOINT, second_half_unit
 from blackstart.drills.safety.options import DrillObserver, RebootHandOver
 from blackstart.drivers.time import wait_for
@@ -108,8 +108,8 @@ class FirstHalfExecutor(DrillExecutor):
         drill, plan = self.drill, self.drill.plan
         with self.log.phase("inject", f"{plan.fault} {plan.target}"):
             sources = read_clock_sources()
-            self.log.write("fault.injecting", fault=plan.fault, target=plan.target)
-            self.log.write(REBOOTING, uptime_s=read_uptime_s(), clock_sources=sources)
+            FaultInjecting(fault=plan.fault, target=plan.target).write_to(self.log)
+            DrillRebooting(uptime_s=read_uptime_s(), clock_sources=sources).write_to(self.log)
         try:
             try:
                 drill.fault.inject(self.site, plan)

@@ -29,10 +29,11 @@ from blackstart.drills.engine.own_reboot.logins import LoginComparer
 from blackstart.drills.engine.run import DrillExecutor
 from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.strength import FaultBlockDuration
-from blackstart.drills.faults.base import PLAN, FaultConfirmation, FaultPlan
+from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.reboot import RebootFault
 from blackstart.drills.invariants.default_invariants import default_invariants
-from blackstart.drills.safety.journal import PLANNED, RESUMED, ParsedDrillJournal
+from blackstart.drills.safety.journal import ParsedDrillJournal
+from blackstart.drills.safety.journal_steps import DrillResumed, FaultInjecting, FaultPlanned
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
@@ -145,7 +146,7 @@ def run_second_half(  # noqa: PLR0913
     gap: RebootGap,
 ) -> None:
     """Judge the drill that ``journal`` has so far, and write its verdict. The site is locked."""
-    log.write(RESUMED, shutdown_s=gap.shutdown_s, firmware_s=gap.firmware_s)
+    DrillResumed(shutdown_s=gap.shutdown_s, firmware_s=gap.firmware_s).write_to(log)
     clock, read_facts = InterruptibleClock(site.clock), site.facts
     drill = DrillContext(
         replace(site, clock=clock, report_wait=log.waiting, facts=lambda: _as_stored(read_facts())),
@@ -155,9 +156,9 @@ def run_second_half(  # noqa: PLR0913
         SiteLease(site, options, log),
         (FinishedReboot(checkpoint.node),),
         FaultBlockDuration(),
-        plans=(PLAN.validate_python(journal.of(PLANNED)[0].data["plan"]),),
+        plans=(journal.all(FaultPlanned)[0].plan.parse(),),
     )
-    injection = journal.of("fault.injecting")[0]
+    injection = journal.all(FaultInjecting)[0]
     drill.before, drill.began_at, drill.began_wall = before, injection.at, injection.wall
     drill.hosts.restore(checkpoint.hosts)
     outages = ServiceOutageRecorder(drill, PodOutageTimer(drill), DnsOutageTimer(drill))

@@ -13,17 +13,21 @@ from blackstart.drills.safety.guards.base import (
 from blackstart.drills.safety.guards.path import runs_inside
 from blackstart.drills.safety.guards.switches import require_proven_switches
 from blackstart.drills.safety.journal import (
-    PLANNED,
     ParsedDrillJournal,
     first_entries,
     journals,
     read,
     recorded_verdict,
 )
+from blackstart.drills.safety.journal_steps import (
+    DrillBegin,
+    DrillsCombined,
+    FaultPlanned,
+    StrengthChosen,
+)
 from blackstart.drills.safety.scenario_id import ScenarioId, function_of
 from blackstart.errors import JournalError
-from blackstart.model.faults.strength import STEP, FaultStrength
-from blackstart.model.results import multi_drill
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.results.verdict import Verdict
 from blackstart.runtime.invocation import blackstart_command
 
@@ -100,7 +104,7 @@ def count_watched_passes(  # noqa: PLR0913
     for journal, begin in journals_of_scenario(drills, site, scenario, test_id, bool(guest)):
         if len(passes) == NEEDED:
             break
-        if begin.get("unattended") or begin.get("unwatched"):
+        if begin.unattended or begin.unwatched:
             continue
         try:
             reading = read(journal)
@@ -111,40 +115,35 @@ def count_watched_passes(  # noqa: PLR0913
             continue
         if guest and guest not in parameters.get(RESTORED_GUESTS, ()):
             continue
-        values, test = (
-            steps[-1].data if (steps := reading.of(step)) else {}
-            for step in (STEP, multi_drill.STEP)
-        )
-        recorded, required = FaultStrength.model_validate(values), strength or FaultStrength()
+        chosen, test = reading.last(StrengthChosen), reading.last(DrillsCombined)
+        recorded = chosen.strength if chosen else FaultStrength()
+        required = strength or FaultStrength()
         is_strong = recorded.covers(required) and recorded.from_inside == required.from_inside
         if recorded_verdict(reading) is Verdict.PASS and is_strong:
-            passes.add(test.get("decided_in", journal.parent.name))
+            passes.add(test.result.decided_in if test else journal.parent.name)
     return len(passes)
 
 
 def _recorded_parameters(reading: ParsedDrillJournal, plan: FaultPlan) -> dict[str, Any]:
     """Return the parameters that a journal has for a plan's fault and target."""
-    for entry in reading.of(PLANNED):
-        stored = entry.data["plan"]
-        if (stored.get("fault"), stored.get("target")) == (plan.fault, plan.target):
-            return dict(stored.get("parameters", {}))
+    for step in reading.all(FaultPlanned):
+        if (step.plan.fault, step.plan.target) == (plan.fault, plan.target):
+            return dict(step.plan.parameters)
     return {}
 
 
 def journals_of_scenario(
     drills: Path, site: str, scenario: str, test_id: str = "", any_parameters: bool = False
-) -> Iterator[tuple[Path, dict[str, Any]]]:
-    """Yield a scenario's journals, newest first, each with the data of its first entry.
+) -> Iterator[tuple[Path, DrillBegin]]:
+    """Yield a scenario's journals, newest first, each with its first entry.
 
     Only that entry is read, so the caller must still verify a journal before trusting it.
     """
     wanted = ScenarioId.parse(test_id)
     for journal, begin in first_entries(reversed(tuple(journals(drills)))):
         recorded = ScenarioId.from_journal(begin)
-        is_same = (
-            wanted.matches(recorded) if wanted and recorded else begin.get("scenario") == scenario
-        )
+        is_same = wanted.matches(recorded) if wanted and recorded else begin.scenario == scenario
         if any_parameters:
-            is_same = function_of(begin.get("scenario", "")) == function_of(scenario)
-        if is_same and begin.get("site") == site:
+            is_same = function_of(begin.scenario) == function_of(scenario)
+        if is_same and begin.site == site:
             yield journal, begin

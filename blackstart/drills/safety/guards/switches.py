@@ -11,11 +11,16 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardContext,
 )
 from blackstart.drills.safety.journal import (
-    PLANNED,
     ParsedDrillJournal,
     journals,
     read,
     recorded_verdict,
+)
+from blackstart.drills.safety.journal_steps import (
+    DrillBegin,
+    FaultInactive,
+    FaultPlanned,
+    JudgementMade,
 )
 from blackstart.errors import JournalError
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -76,17 +81,17 @@ def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
             reading = read(journal)
         except JournalError:
             continue
-        if not any(it.data.get("site") == site for it in reading.of("drill.begin")):
+        if not any(begin.site == site for begin in reading.all(DrillBegin)):
             continue
-        for planned in reading.of(PLANNED):
-            plan = planned.data["plan"]
-            used = recorded_switch(plan, node)
+        plans = [planned.plan for planned in reading.all(FaultPlanned)]
+        for plan in plans:
+            used = recorded_switch(plan.parameters, node)
             if used is None:
                 continue
             if used != identity or _casts_doubt(reading):
                 return False
             passed = recorded_verdict(reading) is Verdict.PASS
-            if passed and plan["fault"] == "power-cut" and len(reading.of(PLANNED)) == 1:
+            if passed and plan.fault == "power-cut" and len(plans) == 1:
                 return True
     return False
 
@@ -98,5 +103,8 @@ def _casts_doubt(reading: ParsedDrillJournal) -> bool:
         EngineVerdictReason.STOP_CONDITION,
         EngineVerdictReason.NOT_REVERTED,
     )
-    judged = (entry.data.get("name") for entry in reading.of("judgement"))
-    return bool(reading.of("fault.inactive")) or any(name in harms for name in judged)
+    try:
+        judged = [step.judgement.name for step in reading.all(JudgementMade)]
+    except ValueError:  # written by another version
+        return True
+    return bool(reading.first(FaultInactive)) or any(name in harms for name in judged)

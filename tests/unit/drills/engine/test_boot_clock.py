@@ -20,7 +20,7 @@ def measure(monkeypatch):
         monkeypatch.setattr(boot_clock, "SystemClock", lambda: clock)
         monkeypatch.setattr(boot_clock, "read_boot_start_s", lambda: 0.0)
         monkeypatch.setattr(boot_clock, "read_clock_sources", lambda: after)
-        entry = SimpleNamespace(at=BEGAN_AT, data={"uptime_s": 1000.0, "clock_sources": before})
+        entry = SimpleNamespace(at=BEGAN_AT, uptime_s=1000.0, clock_sources=before)
         return measure_gap(entry, BEGAN_AT, record)
 
     return measure

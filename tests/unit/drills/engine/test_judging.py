@@ -8,7 +8,6 @@ import pytest
 from blackstart.drills.engine.judging import InvariantEvaluator
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.no_oom_kills import no_oom_kills
-from blackstart.model.results.host_comparison import STEP
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.invariants.drill_evidence import good, put, seen, series, site, with_series
@@ -57,7 +56,7 @@ OWN = SimpleNamespace(name="own", judge=lambda _: [PASSED])
 def test_drill_is_unproven_if_no_invariant_returns_a_result(invariants, first):
     drill = Drill()
     drill.evaluator.judge(invariants, good(), {})
-    assert (drill.judged, STEP in drill.steps) == ([first, UNCHANGED], False)
+    assert (drill.judged, "hosts.compared" in drill.steps) == ([first, UNCHANGED], False)
 
 
 def test_drill_journal_lists_each_host_state_regression_and_whether_it_is_allowlisted():
@@ -67,7 +66,7 @@ def test_drill_journal_lists_each_host_state_regression_and_whether_it_is_allowl
         [OWN], good(inventory=inventory), {"nas": HostStatesAroundFault(WELL, BROKEN)}
     )
     assert ("came-back", "nas", "fail") in drill.judged
-    assert [it["host"] for it in drill.steps[STEP]["hosts"]] == ["nas"]
+    assert [it["host"] for it in drill.steps["hosts.compared"]["hosts"]] == ["nas"]
     assert [
         (it["path"], it["tolerated"]) for it in drill.steps["differences"]["differences"][-3:]
     ] == [

@@ -19,7 +19,7 @@ from blackstart.drills.safety.guards.consent import TOLERATED_S, clock_is_behind
 from blackstart.drills.safety.guards.etc_pve import CLOCKS_APART_S
 from blackstart.drills.safety.guards.practised import count_watched_passes
 from blackstart.drills.safety.guards.switches import is_switch_proven
-from blackstart.drills.safety.journal import IN_MEMORY, PLANNED, DrillJournal
+from blackstart.drills.safety.journal import IN_MEMORY, DrillJournal
 from blackstart.drills.safety.options import GateResult
 from blackstart.drivers.base import CommandResult
 from blackstart.model.results.cause import FindingRootCause
@@ -358,7 +358,7 @@ def drill(
 ):
     plan = {"fault": fault, "parameters": {SWITCHES: dict(switches)}}
     start = ("drill.begin", {"site": site, "scenario": "test", **begin})
-    return [start, (PLANNED, {"plan": plan}), *more, ("drill.end", {"verdict": verdict})]
+    return [start, ("fault.planned", {"plan": plan}), *more, ("drill.end", {"verdict": verdict})]
 
 
 @pytest.mark.parametrize(
@@ -386,7 +386,7 @@ def test_only_watched_passes_of_the_same_scenario_count_as_practice(tmp_path, jo
 
 
 OTHER_PLUG = [("a1", "other")]
-FOLLOW_UP = (PLANNED, {"plan": {"fault": "reboot"}})
+FOLLOW_UP = ("fault.planned", {"plan": {"fault": "reboot"}})
 
 
 @pytest.mark.parametrize(

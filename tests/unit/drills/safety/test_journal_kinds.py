@@ -6,16 +6,14 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety.journal import (
-    PLANNED,
     DrillJournal,
     journals,
     read,
     read_site_kind,
-    site_fields,
 )
+from blackstart.drills.safety.journal_steps import DrillBegin
 from blackstart.drills.safety.open_drills import read_open_drills, register_open_drill
 from blackstart.drills.safety.open_faults import (
-    CLOSED,
     find_open_faults,
     open_faults,
     open_faults_of_other_sites,
@@ -27,6 +25,13 @@ from tests.support.drills.journals import CLOCK, planned, write
 
 BEGIN = ("drill.begin", {"site": "lab", "inventory": "home.yaml"})
 START = {"kind": "start-unit", "unit": "a.service"}
+
+
+def site_fields(site, kind):
+    twin_of = site if kind is SiteKind.TWIN else ""
+    return DrillBegin(
+        site=kind.qualify(site), simulated=kind is not SiteKind.REAL, twin_of=twin_of
+    ).document()
 
 
 @pytest.mark.parametrize("kind", SiteKind)
@@ -83,7 +88,12 @@ def test_damaged_journal_is_reported_with_the_number_of_the_line(tmp_path):
         ([BEGIN, planned()], 101, [], None),
         ([BEGIN, planned(), ("drill.begin", {"site": "other"})], 0, ["a1"], None),
         (
-            [BEGIN, planned(), planned(target="a2"), (CLOSED, {"fault": "reboot", "target": "a1"})],
+            [
+                BEGIN,
+                planned(),
+                planned(target="a2"),
+                ("fault.closed", {"fault": "reboot", "target": "a1"}),
+            ],
             0,
             ["a2"],
             None,
@@ -91,8 +101,13 @@ def test_damaged_journal_is_reported_with_the_number_of_the_line(tmp_path):
         ([BEGIN, planned("future")], 0, [], "does not know the fault future"),
         ([BEGIN, planned("future", undo=[START])], 0, ["a1"], None),
         ([BEGIN, planned(off_s="x", needs=1)], 0, [], "off_s"),
-        ([BEGIN, (PLANNED, {})], 0, [], "cannot parse"),
-        ([BEGIN, (PLANNED, {"plan": 1}), (CLOSED, {"fault": "", "target": ""})], 0, [], "parse"),
+        ([BEGIN, ("fault.planned", {})], 0, [], "cannot parse"),
+        (
+            [BEGIN, ("fault.planned", {"plan": 1}), ("fault.closed", {"fault": "", "target": ""})],
+            0,
+            [],
+            "parse",
+        ),
     ],
 )
 def test_fault_is_open_until_closed_and_an_unclear_journal_is_an_error(

@@ -8,7 +8,7 @@ import pytest
 from blackstart.drills.faults.base import PLAN
 from blackstart.drills.faults.planned_undo import run_undo_actions
 from blackstart.drills.safety.journal import DrillJournal, read
-from blackstart.drills.safety.open_canaries import PLANNED, CanaryLocation, open_canaries_in
+from blackstart.drills.safety.open_canaries import CanaryLocation, open_canaries_in
 from blackstart.model.faults.undo import RunCustomUndoStep
 from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.runtime.redaction import register_secret
@@ -53,7 +53,7 @@ def test_fault_is_closed_if_a_password_is_the_name_of_its_target(harness):
 
 def test_location_of_a_canary_is_stored_exactly(journal):
     location = CanaryLocation(name="data", host="a1", path="/srv/token=abc", directory=".canary")
-    journal.write(PLANNED, **location.model_dump())
+    journal.write("canary.planned", **location.model_dump())
     assert open_canaries_in(read(journal.path)) == [location]
 
 

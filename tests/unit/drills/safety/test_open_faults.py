@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.safety.journal import PLANNED, DrillJournal
-from blackstart.drills.safety.open_faults import CLOSED, open_faults
+from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.open_faults import open_faults
 from blackstart.errors import JournalError
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
@@ -27,7 +27,7 @@ def journal_of(drills: Path, *steps: str, site: str = "lab") -> None:
     journal = DrillJournal(drills / "one", SimulatedClock(SimulatedFailures()))
     journal.write("drill.begin", site=site)
     for step in steps:
-        if step == PLANNED:
+        if step == "fault.planned":
             journal.write(step, plan=PLAN)
         else:
             journal.write(step, **NAMED)
@@ -40,7 +40,7 @@ def journal_of(drills: Path, *steps: str, site: str = "lab") -> None:
 def test_fault_is_listed_as_unreverted_until_the_journal_records_it_closed(
     tmp_path: Path, after: tuple[str]
 ) -> None:
-    journal_of(tmp_path, PLANNED, *after)
+    journal_of(tmp_path, "fault.planned", *after)
     (found,) = open_faults(tmp_path, "lab")
     assert found.plan.undo[0].by_hand() == "systemctl start 'nfs-server.service'"
     assert found.plan.deadman == DeadManTimer("one", "a1", 20)
@@ -48,7 +48,7 @@ def test_fault_is_listed_as_unreverted_until_the_journal_records_it_closed(
 
 
 def test_fault_closed_in_the_journal_is_not_listed_as_unreverted(tmp_path: Path) -> None:
-    journal_of(tmp_path, PLANNED, "fault.revert-proven", CLOSED)
+    journal_of(tmp_path, "fault.planned", "fault.revert-proven", "fault.closed")
     assert open_faults(tmp_path, "lab") == ()
 
 
@@ -59,7 +59,7 @@ def test_journal_with_an_unknown_or_unsafe_undo_raises_journal_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, undo: dict[str, str]
 ) -> None:
     monkeypatch.setitem(PLAN, "undo", [undo])
-    journal_of(tmp_path, PLANNED)
+    journal_of(tmp_path, "fault.planned")
     with pytest.raises(JournalError, match="by hand"):
         open_faults(tmp_path, "lab")
 
@@ -68,14 +68,14 @@ def test_unreverted_faults_are_listed_newest_first(tmp_path: Path) -> None:
     journal = DrillJournal(tmp_path / "one", SimulatedClock(SimulatedFailures()))
     journal.write("drill.begin", site="lab")
     for target in ("a1", "a2", "a3"):
-        journal.write(PLANNED, plan={**PLAN, "target": target})
-    journal.write(CLOSED, fault="reboot", target="a2")
+        journal.write("fault.planned", plan={**PLAN, "target": target})
+    journal.write("fault.closed", fault="reboot", target="a2")
     journal.close()
     assert [fault.plan.target for fault in open_faults(tmp_path, "lab")] == ["a3", "a1"]
 
 
 def test_list_of_unreverted_faults_excludes_other_sites(tmp_path: Path) -> None:
-    journal_of(tmp_path, PLANNED, site="home")
+    journal_of(tmp_path, "fault.planned", site="home")
     assert open_faults(tmp_path, "lab") == ()
 
 
@@ -83,12 +83,12 @@ def test_list_of_unreverted_faults_excludes_other_sites(tmp_path: Path) -> None:
     ("step", "data"),
     [
         ("drill.begin", {}),
-        (PLANNED, {}),
-        (PLANNED, {"plan": None}),
-        (PLANNED, {"plan": "reboot"}),
-        (PLANNED, {"plan": {**PLAN, "wings": 2}}),
-        (PLANNED, {"plan": {**PLAN, "fault": "meteor", "undo": []}}),
-        (CLOSED, {}),
+        ("fault.planned", {}),
+        ("fault.planned", {"plan": None}),
+        ("fault.planned", {"plan": "reboot"}),
+        ("fault.planned", {"plan": {**PLAN, "wings": 2}}),
+        ("fault.planned", {"plan": {**PLAN, "fault": "meteor", "undo": []}}),
+        ("fault.closed", {}),
     ],
 )
 def test_journal_with_an_unexpected_structure_raises_journal_error(

@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 from apprise import Apprise
 
-from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers import notify
@@ -253,11 +252,15 @@ def test_only_unattended_drills_send_notifications(receiver: Receiver, tmp_path:
     with telling.notifying_about_drills(site, [f"--drills={drills}", "--unattended"]):
         make(drills, Story(refused=("window: closed",)), 3)
         other = make(drills, Story(refused=("x",), site="home"), 4)
-    (entry,) = read_directory(drills / "20260101-030000-test_node_reboot-pve1").journal.of(TOLD)
+    (entry,) = read_directory(drills / "20260101-030000-test_node_reboot-pve1").journal.of(
+        "people.told"
+    )
     assert entry.data["title"].startswith("REFUSED rack: test_node_reboot[pve1]: ")
     assert entry.data["to"] == [{"service": "JSON", "arrived": True, "why": ""}]
     assert "s3cret" not in json.dumps(entry.data)
-    assert read_directory(other).journal.of(TOLD) == (), "another site has its own messages"
+    assert read_directory(other).journal.of("people.told") == (), (
+        "another site has its own messages"
+    )
     with (
         pytest.raises(KeyboardInterrupt),
         telling.notifying_about_drills(site, ["--drills", str(drills), "--unattended"]),

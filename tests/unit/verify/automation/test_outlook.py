@@ -12,13 +12,13 @@ import pytest
 
 from blackstart.copies.rehearsal.model import RehearsalPlan, RestoreBatch
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
-from blackstart.drills.safety.journal import PLANNED, DrillJournal
+from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
 from blackstart.loader.inventory import load
-from blackstart.model.faults.strength import KEY, STEP
+from blackstart.model.faults.strength import KEY
 from blackstart.model.faults.undo import StartGuestStep
 from blackstart.plugin.drill_options import is_ci_job
 from blackstart.runtime.shipped import resolve_test_argument
@@ -100,8 +100,8 @@ def record_drills(scenario, fault, count, failure=None, undo=(), **strength):
     )
     for number in range(count):
         journal = begin_journal(number, scenario, fault)
-        journal.write(STEP, **strength)
-        journal.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
+        journal.write("fault.strength", **strength)
+        journal.write("fault.planned", plan=PLAN.dump_python(plan, mode="json"))
         journal.write("fault.closed", fault=fault, target="box")
         if failure:
             journal.write("judgement", name="own", target="box", verdict="fail", reason=failure)

@@ -23,7 +23,6 @@ from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.options import GateResult
 from blackstart.loader.inventory import load, parse
 from blackstart.model.outages.subjects import subjects_of
-from blackstart.model.results import host_comparison
 from blackstart.model.results.verdict import DRILL_FORMAT, Judgement, Verdict, worst
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.plugin import known_state
@@ -147,7 +146,7 @@ class DrilledHome(Home):
             Judgement(name="services-answer", target=name, verdict=verdict, reason="probed")
             for name in inventory.services
         )
-        journal.write(host_comparison.STEP, hosts=[table.model_dump(mode="json")])
+        journal.write("hosts.compared", hosts=[table.model_dump(mode="json")])
         for judgement in judgements:
             journal.write("judgement", **self.stored_judgement(judgement))
         journal.write("drill.end", verdict=worst(judgement.verdict for judgement in judgements))

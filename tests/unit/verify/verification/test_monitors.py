@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitoringComparison
+from blackstart.model.results.monitor_results import INVARIANT, MonitoringComparison
 from blackstart.model.results.verdict import Judgement
 from blackstart.observe.monitors.reader import MonitorReader
 from tests.support.vendors.monitor_responses import Rule, Stack, Target, declared
@@ -116,7 +116,10 @@ def test_drills_finding_closes_only_on_a_retest_in_which_the_probe_was_green(hom
             result = Judgement(
                 name=INVARIANT, target="nas", verdict=verdict, reason="red", path=PATH
             )
-            journal.write(STEP, **MonitoringComparison(untested=untested).model_dump(mode="json"))
+            journal.write(
+                "monitors.compared",
+                **MonitoringComparison(untested=untested).model_dump(mode="json"),
+            )
             journal.write("judgement", **result.model_dump(mode="json"))
             judge_hosts(journal, *more)
 

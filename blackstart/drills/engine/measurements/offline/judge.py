@@ -10,12 +10,13 @@ from blackstart.drills.engine.context import DrillComponent
 from blackstart.drills.engine.measurements.offline.names import ADD_RECORD, MAX_NAMES, HostNames
 from blackstart.drills.engine.measurements.offline.names import PART as NAMES
 from blackstart.drills.invariants import came_back
+from blackstart.drills.safety.journal_steps import OfflineCompared
 from blackstart.errors import DriverError
 from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.results.fixes import Fix
 from blackstart.model.results.host_comparison import service_path
-from blackstart.model.results.offline import INVARIANT, STEP, OfflineLoss, OfflineResult
+from blackstart.model.results.offline import INVARIANT, OfflineLoss, OfflineResult
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.site.tolerances import OFFLINE_PREFIX
@@ -118,7 +119,7 @@ class OfflineJudge(DrillComponent):
             yield from self._judge_item(host, subject, subject, reason)
         yield from self._judge_bypassing(target)
         record = OfflineResult(compared=compared, losses=(*self._losses,), expected=(*expected,))
-        self.log.write(STEP, **record.model_dump(mode="json"))
+        OfflineCompared(result=record).write_to(self.log)
         if all(loss.verdict is Verdict.PASS for loss in self._losses):
             reason = "local names resolved and local services answered without the internet"
             if self._losses:
