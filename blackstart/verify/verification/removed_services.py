@@ -190,7 +190,7 @@ class _RemovalFinder:
         """Yield the host's state before each of its drills, newest first."""
         guest = self.inventory.guests.get(self.host)
         targets = {self.host, guest.node if guest else self.inventory.site}
-        with suppress(JournalError):
+        with suppress(JournalError, ValueError):  # the first entries are not verified
             for journal, begin in first_entries(reversed(tuple(journals(self.drills)))):
                 if begin.site != self.inventory.site or targets.isdisjoint(begin.targets):
                     continue

@@ -108,7 +108,10 @@ class Host:
             (self.path / name).chmod(0o755)
         drill = self.path / "reports/drills/1"
         drill.mkdir(parents=True)
-        subjects = [{"name": f"service/{name}"} for name in ("notes", "whoami")]
+        subjects = [
+            {"name": f"service/{name}", "under": None, "budget_s": 90}
+            for name in ("notes", "whoami")
+        ]
         begin = {"site": "home", "targets": ["nas"], "subjects": subjects}
         (drill / "journal.jsonl").write_text(json.dumps({"step": "drill.begin", "data": begin}))
         states = {"hosts": {"nas": {"before": EARLIER.model_dump(mode="json")}}}
