@@ -30,7 +30,7 @@ from blackstart.model.repairs.display import fix_lines
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count
 from blackstart.pace import normal_timeouts
-from blackstart.reports.drill.summary import write_summary
+from blackstart.reports.drill.facts import save_summary
 from blackstart.runtime.directories import RACK_INVENTORY
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.location import SiteAccessLocation
@@ -192,7 +192,7 @@ def _rewrite_summary(item: FaultRevertResult) -> str:
     """Rewrite a drill's summary; return the error from writing it or its journal, or ""."""
     directory = item.fault.journal.parent
     try:
-        write_summary(directory)
+        save_summary(directory)
     except (BlackstartError, OSError, ValueError) as error:
         return item.unwritten or f"the summary could not be written: {error}"
     return item.unwritten

@@ -31,7 +31,7 @@ from blackstart.reports.drill.allure_live import FixtureStepsPlugin, separate_al
 from blackstart.reports.drill.allure_logger import mask_title
 from blackstart.reports.drill.allure_recorder import AllureRecorder
 from blackstart.reports.drill.annotations import write_annotations
-from blackstart.reports.drill.summary import write_summary
+from blackstart.reports.drill.facts import save_summary
 from blackstart.reports.history.record import DrillHistoryEntry, read_stored_drill
 from blackstart.runtime.shipped import shipped_module_name
 lazy from blackstart.plugin.not_run import record_not_run
@@ -168,7 +168,7 @@ class ScenarioRun:
         """Write ``summary.json`` for a user's code after the block. Its verdict is never a pass."""
         if shipped_module_name(self._item.path) is None:
             with suppress(*READ_ERRORS):  # the final summary reports it
-                write_summary(directory)
+                save_summary(directory)
 
     def _keep_decorators(self) -> None:
         item = self._item

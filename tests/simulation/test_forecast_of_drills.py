@@ -102,7 +102,7 @@ def test_second_drill_reports_how_many_recovery_times_were_within_the_forecast(m
 
 def test_summary_in_the_exported_evidence_archive_omits_the_downtime_forecast(made: Path) -> None:
     files = pack(made / "2", made_at=NOW.isoformat(), made_by="a test")
-    assert verify_pack(files).format == 7
+    assert verify_pack(files).format == 8
     assert {"forecast", "score"}.isdisjoint(json.loads(files["drill/summary.json"]))
 
 

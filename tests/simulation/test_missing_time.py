@@ -5,7 +5,8 @@ import pytest
 from blackstart import fill_memory
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.key_points import key_points_of, recovery_s
+from blackstart.reports.drill.facts import facts_of
+from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.missing_time import explain_missing_time
 from blackstart.reports.drill.recovery_times import DurationBounds
 from blackstart.reports.drill.summary import summary_of
@@ -49,5 +50,5 @@ def test_unreliable_probe_gives_its_reason_and_no_time(recorded):
     probe = summary.probes[0].model_copy(update=fields)
     marks = summary.marks.model_copy(update={"recovered_at": back_at})
     summary = summary.model_copy(update={"probes": (probe,), "marks": marks})
-    assert recovery_s(recorded, summary) is None
+    assert facts_of(summary, recorded.directory).recovery_s is None
     assert explain_missing_time(summary) == "probe ping lost samples"

@@ -21,7 +21,8 @@ class DrillOfTest(Record):
         parts = [outcomes[self.verdict]] if self.verdict in outcomes else []
         if self.recovery_s is not None:
             parts.append(f"back in {format_duration(self.recovery_s)}")
-        return f"{self.fault} {', '.join(self.targets)} ({', '.join(parts) or 'no outage timed'})"
+        target = "".join(self.targets[:1])  # the others belong to follow-up faults
+        return f"{self.fault} {target} ({', '.join(parts) or 'no outage timed'})"
 
 
 class MultiDrillResult(Record):

@@ -20,7 +20,7 @@ a reboot and the factor of scaled budgets, and marks late recoveries and what is
 Format 4 marks a drill that ran on the machine that it affected, and may span its reboot.
 Format 5 has doubts among the differences of a host, where format 4 has warnings. It also has
 the updates that awaited a reboot, the kernels before and after it, the schedule that started the
-drill, and the declared services that had been removed."""
+drill, and the declared services that had been removed. Its summary has the ``headline``."""
 
 
 class Verdict(StrEnum):

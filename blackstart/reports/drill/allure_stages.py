@@ -22,6 +22,7 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.observe.suites.model import SuiteTestOutcome
 from blackstart.reports.drill.directory import RecordedDrill
+from blackstart.reports.drill.facts import facts_of
 from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.recovery_times import unrecovered_subjects
@@ -77,7 +78,7 @@ def allure_phase_steps(
         refusals = [AllureStep(reason, Verdict.UNPROVEN) for reason in summary.refused]
         _add_results(stages[GUARDS], refusals)
     if FAULT in stages:
-        stages[FAULT].title += f": {summary.fault} {', '.join(summary.targets)}"
+        stages[FAULT].title += f": {facts_of(summary, recorded.directory).describe_faults()}"
     for failure in summary.judgements_with(Verdict.FAIL):
         if failure.name == EngineVerdictReason.NOT_REVERTED and UNDO in stages:
             _add_results(stages[UNDO], [_judgement_step(failure)])

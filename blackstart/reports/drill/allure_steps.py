@@ -15,7 +15,7 @@ from blackstart.model.results.invariant_names import ADDRESSES_RETURN
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration
-from blackstart.predict.forecast.report import format_score, measured_score
+from blackstart.predict.forecast.report import format_score
 from blackstart.reports.drill import memory_curve, service_times
 from blackstart.reports.drill.directory import (
     RECOVERY,
@@ -24,13 +24,13 @@ from blackstart.reports.drill.directory import (
     read_directory,
     service_logs,
 )
+from blackstart.reports.drill.facts import facts_of
 from blackstart.reports.drill.key_points import (
     describe_updates,
+    hold_note,
     key_points_of,
-    recovery_s,
     remarks_on_test,
 )
-from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.runtime.redaction import mask
@@ -81,10 +81,10 @@ def differences_as_csv(summary: DrillSummary) -> str | None:
     if not summary.compared:
         return None
     rows = (
-        (change.path, change.before, change.after, change.klass, change.tolerated or "")
+        (change.path, change.before, change.after, change.result, change.tolerated or "")
         for change in summary.differences
     )
-    return _as_csv(("path", "before", "after", "class", "tolerated because"), *rows)
+    return _as_csv(("path", "before", "after", "result", "tolerated because"), *rows)
 
 
 def list_tables(summary: DrillSummary) -> Iterator[tuple[str, str]]:
@@ -109,7 +109,7 @@ def _as_text_cell(cell: str) -> str:
 def measured_parameters(recorded: RecordedDrill, summary: DrillSummary) -> dict[str, str]:
     """Return the fault's strength and the recovery time, for Allure's list of parameters."""
     parameters = summary.strength.formatted()
-    if not summary.twin and (took_s := recovery_s(recorded, summary)) is not None:
+    if (took_s := facts_of(summary, recorded.directory).recovery_s) is not None:
         parameters["recovery time"] = format_duration(took_s)
     for number, drill in enumerate(summary.several.drills if summary.several else (), start=1):
         parameters[f"drill {number}"] = str(drill)
@@ -123,7 +123,7 @@ def html_description(summary: DrillSummary, directory: Path) -> str:
     recorded = read_directory(directory)
     body = Element("div")
     _add_result(body, recorded, summary)
-    if (score := measured_score(summary.score)) is not None:
+    if (score := facts_of(summary, directory).score) is not None:
         _add_labelled(body, "Forecast", format_score(score))
     if summary.proof:
         _add_labelled(body, "Effect of the fault", summary.proof)
@@ -157,6 +157,8 @@ def _add_result(body: Element, recorded: RecordedDrill, summary: DrillSummary) -
     mark = "" if is_real else f" {summary.kind.upper()}, the real site was not tested"
     _add_labelled(body, summary.verdict.upper() + mark, key_points.cause + reason)
     _add_labelled(body, "Recovery (RTO)", key_points.recovery)
+    if restarts := key_points.facts.describe_restarts():
+        _add_labelled(body, "Undo", restarts)
     for remark in remarks_on_test(summary):
         paragraph(body, remark)
     if summary.strength.qualifies_result:
@@ -170,7 +172,7 @@ def _add_result(body: Element, recorded: RecordedDrill, summary: DrillSummary) -
             _add_labelled(body, "Addresses", invariant.reason)
     if summary.twin:
         paragraph(body, TWIN_LIMITS)
-    if note := hold_note(recorded, summary):
+    if note := hold_note(recorded, key_points.facts):
         paragraph(body, note)
     if key_points.to_do:
         SubElement(SubElement(body, "p"), "b").text = "What to do"

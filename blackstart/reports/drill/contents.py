@@ -17,12 +17,14 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.predict.power.page import saved_forecast_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
-from blackstart.reports.drill.budget import TimeBudget, applied_budget
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.key_points import DrillHighlights, key_points_of, recovery_s
+from blackstart.reports.drill.key_points import (
+    DrillHighlights,
+    hold_note,
+    key_points_of,
+)
 from blackstart.reports.drill.latest_run import drills_of_latest_run
 from blackstart.reports.drill.memory_curve import MemoryCurve, memory_curve_of
-from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import describe_origin, rows_of_drill
 from blackstart.reports.drill.sites import (
     ReportedSite,
@@ -46,13 +48,11 @@ FOUND = "blackstart.errors.Found: "
 class DrillDetails:
     """What a report shows about a readable drill.
 
-    ``took_s`` is its recovery time, which counts from ``origin``, like the times in ``rows``.
+    Its recovery time counts from ``origin``, like the times in ``rows``.
     """
 
     summary: DrillSummary
     gist: DrillHighlights
-    took_s: float | None
-    budget: TimeBudget
     marks: tuple[str, ...]
     timeline: DrillTimeline | None
     hold_note: str = ""
@@ -227,15 +227,12 @@ def _load_drill(
         reason = f"the scenario ended with: {test.reason}"
     elif attempt is not None and attempt.verdict is not summary.verdict:
         verdict, reason = attempt.verdict, attempt.reason
-    took_s = recovery_s(recorded, summary)
     details = DrillDetails(
         summary=summary,
         gist=gist,
-        took_s=took_s,
-        budget=applied_budget(summary, recorded.journal, took_s),
         marks=recorded.verdict_qualifiers,
         timeline=timeline_of(recorded, summary),
-        hold_note=hold_note(recorded, summary),
+        hold_note=hold_note(recorded, gist.facts),
         memory=memory_curve_of(recorded),
         rows=rows_of_drill(recorded, summary),
         origin=describe_origin(recorded),

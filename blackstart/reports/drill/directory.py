@@ -31,7 +31,6 @@ from blackstart.drills.safety.journal_steps import (
     RecoverBegin,
     StoredPlan,
     StrengthChosen,
-    UndoRestarted,
 )
 from blackstart.errors import JournalError
 from blackstart.model.faults.strength import FaultStrength
@@ -152,11 +151,6 @@ class RecordedDrill:
         """All differences between the site before and after the drill, including volatile ones."""
         compared = self.journal.last(FactsCompared)
         return tuple(compared.differences) if compared else ()
-
-    @property
-    def restarted_by_undo(self) -> str:
-        """The services that the undo had to start again, as a list for display."""
-        return ", ".join(name for step in self.journal.all(UndoRestarted) for name in step.services)
 
     @property
     def still_down(self) -> tuple[StillDown, ...]:

@@ -7,7 +7,8 @@ from blackstart.drills.safety.options import DrillObserver
 from blackstart.errors import missing_dependency_error
 from blackstart.reports.drill import memory_curve
 from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
-from blackstart.reports.drill.summary import DrillSummary, summary_of, write_summary
+from blackstart.reports.drill.facts import save_summary
+from blackstart.reports.drill.summary import DrillSummary, summary_of
 from blackstart.runtime.permissions import make_tree_private, write_private
 lazy from blackstart.reports.drill import recovery_chart as recovery
 lazy from blackstart.reports.drill import timeline
@@ -20,7 +21,7 @@ def write_files(directory: Path, *, pictures: bool = True) -> DrillSummary:
     """
     recorded = read_directory(directory)
     summary = summary_of(recorded)
-    write_summary(directory, summary)
+    save_summary(directory, summary)
     if curve := memory_curve.memory_curve_of(recorded):
         write_private(directory / memory_curve.FILE_NAME, memory_curve.as_document(curve))
     if pictures:

@@ -13,19 +13,17 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import join_first
-from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.causes import root_causes_first
 from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.directory import RecordedDrill
+from blackstart.reports.drill.facts import DrillFacts, facts_of
 from blackstart.reports.drill.follow_ups import describe_follow_ups, read_follow_ups
-from blackstart.reports.drill.previous_times import recovery_times_of
 from blackstart.reports.drill.service_times import describe_last, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.drill.workloads import describe_unmeasured_loss
 from blackstart.reports.findings.drill_runs import finding_ids
 lazy from blackstart.model.repairs.display import append_fix
 lazy from blackstart.observe.suites.judge import NAME as SUITE
-lazy from blackstart.reports.drill.missing_time import explain_missing_time
 
 MOST = 5
 """How many items of a list are named; the rest are counted."""
@@ -42,17 +40,17 @@ class DrillHighlights:
     cause: str
     recovery: str
     share: float | None
+    facts: DrillFacts
     to_do: tuple[str, ...]
 
 
 def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighlights:
     """Return the key points of a drill."""
-    took_s = recovery_s(recorded, summary)
-    budget = applied_budget(summary, recorded.journal, took_s)
-    if took_s is not None and summary.twin:
-        recovery = (
-            f"not measured: the twins took {format_duration(took_s)}, and no budget applies to them"
-        )
+    facts = facts_of(summary, recorded.directory)
+    took_s, budget = facts.recovery_s, facts.budget
+    if facts.elapsed_s is not None and summary.twin:
+        took = format_duration(facts.elapsed_s)
+        recovery = f"not measured: the twins took {took}, and no budget applies to them"
     elif took_s is not None:
         relation = "over" if took_s > budget.seconds else "within"
         what, limit = describe_recovered(summary), format_duration(budget.seconds)
@@ -62,11 +60,15 @@ def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighli
         if last := describe_last(summary, took_s):
             recovery += f"; the last was {last}"
     else:
-        recovery = f"not measured: {explain_missing_time(summary)} ({budget})"
+        recovery = f"not measured: {facts.no_time_reason} ({budget})"
     recovery = "; ".join((recovery, *follow_up_times(recorded, summary)))
-    share = None if took_s is None or summary.twin else took_s / budget.seconds
+    share = None if took_s is None else took_s / budget.seconds
     return DrillHighlights(
-        explain_verdict(recorded, summary), recovery, share, tuple(_next_steps(recorded, summary))
+        explain_verdict(recorded, summary),
+        recovery,
+        share,
+        facts,
+        tuple(_next_steps(recorded, summary)),
     )
 
 
@@ -78,6 +80,17 @@ def describe_recovered(summary: DrillSummary) -> str:
     ):
         return "everything"
     return f"only the {'timed' if summary.services else 'probed'} hosts and services"
+
+
+def hold_note(recorded: RecordedDrill, facts: DrillFacts) -> str:
+    """Return a note on which deliberate downtime the recovery time excludes, or ""."""
+    held_s = recorded.held_s
+    excluded = [f"the {format_duration(held_s)} for which the fault was held"] if held_s else []
+    if any(recorded.plan.later_s.values()):
+        excluded.append("the planned delays in restoring power")
+    if facts.recovery_s is None or not excluded:
+        return ""
+    return f"The recovery time excludes {' and '.join(excluded)}; the outages include that time."
 
 
 def describe_late_block(summary: DrillSummary) -> str:
@@ -158,22 +171,6 @@ def describe_gaps(summaries: Iterable[DrillSummary]) -> Iterator[str]:
         yield from (f"{name}: not compared: {gap}" for gap in gaps)
 
 
-def recovery_s(recorded: RecordedDrill, summary: DrillSummary) -> float | None:
-    """Return the seconds until everything had recovered, or ``None`` if that is unknown."""
-    marks = summary.marks
-    if marks.recovered_at is None or marks.injected_at is None:
-        return None
-    comeback = recovery_times_of(summary, recorded.directory)
-    if comeback is not None:
-        return max(comeback.back_s.values())
-    if follow_up_times(recorded, summary):  # the first fault caused no outage
-        return None
-    is_measured = any(host.services for host in summary.services) or any(
-        probe.outage is not None and probe.distrusted is None for probe in summary.probes
-    )
-    return marks.recovered_at - marks.injected_at if is_measured else None
-
-
 def follow_up_times(recorded: RecordedDrill, summary: DrillSummary) -> list[str]:
     """Describe the recovery from each follow-up fault; the timing of twins means nothing."""
     follow_ups = () if summary.twin else read_follow_ups(recorded.journal)
@@ -185,7 +182,8 @@ def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
     if summary.open_faults:
         return f"NOT REVERTED: {', '.join(summary.open_faults)}: {with_plain_name(summary.reason)}"
     if summary.verdict is Verdict.PASS:
-        took_s = None if summary.twin else recovery_s(recorded, summary)
+        facts = facts_of(summary, recorded.directory)
+        took_s = facts.recovery_s
         text = "everything recovered"
         if took_s is not None:
             text += (
@@ -193,7 +191,7 @@ def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
                 + " from the boot" * summary.strength.timed_from_boot
             )
         elif not summary.twin:
-            text += f"; no recovery time, because {explain_missing_time(summary)}"
+            text += f"; no recovery time, because {facts.no_time_reason}"
         permitted = (str(item) for item in summary.workloads if item.data and item.data.lost)
         return "; ".join((text, *["seen from inside"] * summary.strength.from_inside, *permitted))
     return with_plain_name(summary.reason)

@@ -16,7 +16,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import CONTAINER, TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import join_first
-from blackstart.predict.forecast.report import measured_score
 from blackstart.predict.power import timeline
 from blackstart.predict.power.page import add_forecasts
 from blackstart.reports.drill import (
@@ -260,7 +259,7 @@ def _fill_drill_card(
     for item in summary.invariants:
         if item.name == ADDRESSES_RETURN:
             paragraph(left, f"Addresses: {item.reason}")
-    if (score := measured_score(summary.score)) is not None:
+    if (score := details.gist.facts.score) is not None:
         paragraph(left, str(score), "faint")
     if details.timeline is not None:
         right = SubElement(card, "div")
@@ -295,7 +294,12 @@ def _add_differences_and_next_steps(card: Element, details: DrillDetails, reason
 
 def _add_recovery_time(body: Element, details: DrillDetails) -> None:
     """Add a drill's recovery time, and a bar that compares it with its objective (RTO)."""
-    took_s, budget_s = details.took_s, details.budget.seconds
+    facts = details.gist.facts
+    took_s, budget_s = facts.recovery_s, facts.budget.seconds
+    if len(facts.faults) > 1:
+        paragraph(body, f"Faults: {facts.describe_faults()}.", "faint")
+    if facts.restarted:
+        paragraph(body, f"The undo {facts.describe_restarts()}.")
     if details.summary.twin:
         paragraph(body, TWIN_LIMITS, "faint")
         return
@@ -313,7 +317,7 @@ def _add_recovery_time(body: Element, details: DrillDetails) -> None:
     shown.text = format_duration(took_s)
     shown.tail = f", {'TOO LATE: ' if late else ''}budget {format_duration(budget_s)}"
     bar(body, took_s / budget_s, f"{took_s / budget_s:.0%} of the objective")
-    paragraph(body, f"Times since {details.origin}. {details.budget.explain()}".strip(), "faint")
+    paragraph(body, f"Times since {details.origin}. {facts.budget.explain()}".strip(), "faint")
     if last := describe_last(details.summary, took_s):
         paragraph(body, f"The last was {last}.", "faint")
     if details.hold_note:

@@ -24,7 +24,6 @@ from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.workloads import SUBJECT as WORKLOAD
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Observed, Record
 from blackstart.predict.forecast.model import (
     SETTINGS,
@@ -41,7 +40,7 @@ from blackstart.reports.drill.follow_ups import (
 )
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, DrillSummary
-lazy from blackstart.reports.drill.directory import FACTS_BEFORE, RecordedDrill
+lazy from blackstart.reports.drill.directory import FACTS_BEFORE
 
 BOOTS = (COLD_START, "power-cut", "hard-reset", "reboot")
 LAST_STOPS = 3
@@ -138,19 +137,6 @@ def recovery_times_of(summary: DrillSummary, directory: Path) -> RecoveryTimes |
             back_s[probe.subject] = max(since_s, back_s.get(probe.subject, 0.0))
     back_s |= {it.subject: it.recovery_s for it in summary.services if it.recovery_s is not None}
     return RecoveryTimes(drill=summary.id, back_s=back_s) if back_s else None
-
-
-def hold_note(recorded: RecordedDrill, summary: DrillSummary) -> str:
-    """Return a note on which deliberate downtime the recovery time excludes, or ""."""
-    if summary.twin or not fault_took_effect(summary) or summary.marks.recovered_at is None:
-        return ""
-    held_s = recorded.held_s
-    excluded = [f"the {format_duration(held_s)} for which the fault was held"] if held_s else []
-    if any(recorded.plan.later_s.values()):
-        excluded.append("the planned delays in restoring power")
-    if not excluded:
-        return ""
-    return f"The recovery time excludes {' and '.join(excluded)}; the outages include that time."
 
 
 def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[PastDrill, ...]:

@@ -18,6 +18,7 @@ from blackstart.model.results.questions import (
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import SUBJECT as WORKLOAD
 from blackstart.reports.drill.directory import RecordedDrill
+from blackstart.reports.drill.facts import DrillFacts, facts_of
 from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import DrillSummary
@@ -80,6 +81,8 @@ def rows_of_drill(recorded: RecordedDrill, summary: DrillSummary) -> tuple[Verdi
                     measured.items.append(item)
     if not summary.twin:  # the timing of twins says nothing about the real site
         _add_times(measured, recorded, summary)
+    if (facts := facts_of(summary, recorded.directory)).is_repaired_by_undo:
+        _replace_service_times(measured, facts)
     measured.add_offline(recorded.journal.first_or_default(OfflineCompared).result)
     if summary.monitors is not None:
         measured.add_monitors(summary.monitors)
@@ -165,6 +168,15 @@ def _add_times(
         probes = [probe for probe in summary.probes if _question_of(probe) is question]
         if probes and all(probe.outage is None and probe.distrusted is None for probe in probes):
             measured.notes[question] = ["no probe failed"]
+
+
+def _replace_service_times(measured: RecoveryMeasurements, facts: DrillFacts) -> None:
+    """Say that the services were counted after the undo's restarts, which are no recovery."""
+    timed = {entry.question for entry in measured.returns}
+    services = (VerdictCategory.CONTAINERS, VerdictCategory.GUESTS, VerdictCategory.OTHER)
+    for question in timed.intersection(services) or [VerdictCategory.OTHER]:
+        measured.returns = [entry for entry in measured.returns if entry.question is not question]
+        measured.notes[question] = [f"counted after the undo {facts.describe_restarts()}"]
 
 
 def _add_resolvers(

@@ -110,7 +110,7 @@ def _draw_title_and_legend(figure: Figure, summary: DrillSummary, height_in: flo
     figure.text(
         0.015,
         1 - 0.3 / height_in,
-        f"Recovery time against budget: {summary.fault} {', '.join(summary.targets)}",
+        f"Recovery time against budget: {summary.scenario}",
         fontsize=11,
         fontweight="bold",
         color=style.INK,

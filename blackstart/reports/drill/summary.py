@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from operator import not_
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 from pydantic import (
     BaseModel,
+    BeforeValidator,
     ConfigDict,
     Field,
     SerializerFunctionWrapHandler,
@@ -124,6 +125,13 @@ class ChangedFact(SummaryRecord):
     klass: str = Field(alias="class")
     tolerated: str | None
 
+    @property
+    def result(self) -> str:
+        """How the change counts: ``expected``, ``tolerated`` or ``unexpected``."""
+        if self.klass == "expected":
+            return "expected"
+        return "unexpected" if self.tolerated is None else "tolerated"
+
 
 class RealAndEmulatedParts(SummaryRecord):
     """Descriptions of the site's real components and of its emulated stand-ins."""
@@ -171,6 +179,7 @@ class DrillSummary(SummaryRecord):
         dhcp: The lease time, the renewals and the warnings of each declared DHCP server.
         slowness: The factor by which the scenario's budget was scaled.
         scaled_inventory: Whether the inventory's limits were scaled by that factor too.
+        headline: The ``DrillFacts``, for other programs. blackstart never reads them back.
     """
 
     id: str
@@ -227,6 +236,9 @@ class DrillSummary(SummaryRecord):
     pending_reboot: PendingReboot | None = Field(default=None, exclude_if=not_)
     slowness: float = Field(default=1.0, exclude_if=lambda factor: factor == 1)
     scaled_inventory: bool = Field(default=False, exclude_if=not_)
+    headline: Annotated[dict[str, object] | None, BeforeValidator(lambda _: None)] = Field(
+        default=None, exclude_if=not_
+    )
     format: int = Field(default=1, exclude_if=lambda number: number == 1)
 
     @model_serializer(mode="wrap")

@@ -30,10 +30,10 @@ from blackstart.model.values.text import count, join_with_and
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.colours import COLOURS
-from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.causes import root_causes_first
 from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
+from blackstart.reports.drill.facts import DrillFacts, facts_of
 from blackstart.reports.drill.key_points import (
     describe_gaps,
     describe_inside_limits,
@@ -41,7 +41,6 @@ from blackstart.reports.drill.key_points import (
     describe_still_down,
     describe_updates,
     follow_up_times,
-    recovery_s,
     setup_warnings,
     warnings_of,
 )
@@ -52,7 +51,6 @@ from blackstart.reports.questions import row_lines
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import ROW_MARKS, format_line, print_line
 lazy from blackstart.model.repairs.display import fix_lines
-lazy from blackstart.reports.drill.missing_time import explain_missing_time
 
 MOST_BLOCKERS = 5
 MOST_NAMES = 12
@@ -88,15 +86,15 @@ def lines(
 ) -> list[LabelledOutputLine]:
     """Return all lines of a drill's result, without those whose cause is already ``reported``."""
     recorded = read_directory(directory)
-    rows = rows_of_drill(recorded, summary)
-    details = [line for line in _detail_lines(recorded, summary) if line.cause not in reported]
-    outcome = _describe_recovery(recorded, summary) if rows else _describe_outcome(summary)
+    rows, facts = rows_of_drill(recorded, summary), facts_of(summary, directory)
+    details = [line for line in _detail_lines(recorded, facts) if line.cause not in reported]
+    outcome = _describe_recovery(recorded, facts) if rows else _describe_outcome(summary)
     if error := _only_error_in_simulation(summary):
         outcome = ": ".join((*error.evidence[:1], error.reason))
     if warnings := sum(line.label == "warning" for line in details):
         outcome += f"; {count(warnings, 'warning')}"
     return [
-        *_headlines(summary, outcome + describe_still_down(recorded)),
+        *_headlines(facts, outcome + describe_still_down(recorded)),
         *(LabelledOutputLine(label, text, brief=True) for label, text in row_lines(rows)),
         *details,
     ]
@@ -110,8 +108,9 @@ def _only_error_in_simulation(summary: DrillSummary) -> Judgement | None:
     return problems[0] if summary.simulated and is_unproven and is_only_error else None
 
 
-def _headlines(summary: DrillSummary, outcome: str) -> Iterator[LabelledOutputLine]:
+def _headlines(facts: DrillFacts, outcome: str) -> Iterator[LabelledOutputLine]:
     """Yield the verdict. A test with several drills has it once, above its first drill."""
+    summary = facts.summary
     name = summary.kind.prefix + summary.scenario
     if (several := summary.several) is None:
         yield LabelledOutputLine(summary.verdict.upper(), f"{name}: {outcome}", brief=True)
@@ -119,18 +118,17 @@ def _headlines(summary: DrillSummary, outcome: str) -> Iterator[LabelledOutputLi
     number = several.number_of(summary.id)
     if number == 1:
         yield LabelledOutputLine(several.verdict.upper(), f"{name}: {several}", brief=True)
-    fault = f"{summary.fault} {', '.join(summary.targets)}"
-    yield LabelledOutputLine(f"drill {number}", f"{fault}: {outcome}", brief=True)
+    yield LabelledOutputLine(f"drill {number}", f"{facts.describe_faults()}: {outcome}", brief=True)
 
 
-def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[LabelledOutputLine]:
+def _detail_lines(recorded: RecordedDrill, facts: DrillFacts) -> Iterator[LabelledOutputLine]:
+    summary, fault = facts.summary, str(facts.faults[0])
     injected, directory = summary.marks.injected_at is not None, recorded.directory
-    fault = f"{summary.fault} {', '.join(summary.targets)}".rstrip()
     started = f"started {summary.formatted_start_time}"
     place = "" if summary.targets == (summary.site,) else f" on {summary.site}"
     yield LabelledOutputLine(
         "fault",
-        f"{fault}{place}{'' if injected else ', not injected'}; "
+        f"{facts.describe_faults()}{place}{'' if injected else ', not injected'}; "
         f"the drill {started} and took {format_duration(summary.duration_s)}",
     )
     yield from _strength_lines(summary, fault)
@@ -144,8 +142,8 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
     )
     follow_ups = follow_up_times(recorded, summary)
     yield from (LabelledOutputLine("follow-up", text, brief=True) for text in follow_ups)
-    if recorded.restarted_by_undo:
-        yield LabelledOutputLine("undo", f"restarted {recorded.restarted_by_undo}", brief=True)
+    if facts.restarted:
+        yield LabelledOutputLine("undo", facts.describe_restarts(), brief=True)
     yield from (replace(line, brief=True) for line in _problem_lines(recorded, summary))
     for down in recorded.still_down:
         yield LabelledOutputLine("down", f"{down.name} is still down", brief=True)
@@ -166,7 +164,7 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
     if injected:
         yield LabelledOutputLine("outages", _describe_outages(summary))
         yield LabelledOutputLine("changes", _describe_changes(summary))
-    if (score := forecast.measured_score(summary.score)) is not None:
+    if (score := facts.score) is not None:
         yield LabelledOutputLine("forecast", forecast.format_score(score))
     elif summary.plan_only and summary.forecast is not None:
         yield LabelledOutputLine(
@@ -195,18 +193,18 @@ def _limit_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
         yield LabelledOutputLine("limits", limits, brief=True)
 
 
-def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
+def _describe_recovery(recorded: RecordedDrill, facts: DrillFacts) -> str:
     """Return the end of the headline above the rows, which says where their times count from."""
+    summary = facts.summary
     if summary.twin:
         return _describe_outcome(summary)
-    origin, took_s = describe_origin(recorded), recovery_s(recorded, summary)
+    origin, took_s = describe_origin(recorded), facts.recovery_s
     if summary.verdict is not Verdict.PASS:
         return f"{_describe_outcome(summary)}; times since {origin}"
     if took_s is not None:
         when = f"{format_duration(took_s)} after" if took_s else "when"
-        budget = applied_budget(summary, recorded.journal, took_s)
-        return f"everything was back {when} {origin} ({budget.brief})"
-    text = f"all invariants passed; no recovery time, because {explain_missing_time(summary)}"
+        return f"everything was back {when} {origin} ({facts.budget.brief})"
+    text = f"all invariants passed; no recovery time, because {facts.no_time_reason}"
     has_outage = any(probe.outage is not None for probe in summary.probes)
     if has_outage or any(host.services for host in summary.services):
         return f"{text}; times since {origin}"
@@ -398,9 +396,7 @@ def _describe_outages(summary: DrillSummary) -> str:
 def _describe_changes(summary: DrillSummary) -> str:
     if not summary.compared:
         return "not compared: the drill ended before the site's state was read again"
-    undeclared = [
-        item for item in summary.differences if item.klass != "expected" and item.tolerated is None
-    ]
+    undeclared = [item for item in summary.differences if item.result == "unexpected"]
     if not undeclared:
         return f"no unexpected changes ({len(summary.differences)} expected or tolerated)"
     shown = "; ".join(

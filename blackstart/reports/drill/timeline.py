@@ -17,6 +17,7 @@ from blackstart.model.outages.samples import certain_downtime_periods, longest_s
 from blackstart.model.results.workloads import SUBJECT as WORKLOAD
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import TIMELINE, RecordedDrill
+from blackstart.reports.drill.facts import DrillFacts, facts_of
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.service_times import ServiceOutageWithHost, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
@@ -69,7 +70,7 @@ def figure_of(
         _draw_service_row(axes, index, service, with_host=len(summary.services) > 1)
     _draw_row_labels(axes, rows, summary)
     _draw_fault_markers(axes, summary, zero)
-    _draw_title_and_legend(figure, axes, summary, height_in)
+    _draw_title_and_legend(figure, axes, facts_of(summary, recorded.directory), height_in)
     return figure
 
 
@@ -261,9 +262,8 @@ def _draw_fault_markers(axes: Axes, summary: DrillSummary, zero: float) -> None:
         )
 
 
-def _draw_title_and_legend(
-    figure: Figure, axes: Axes, summary: DrillSummary, height_in: float
-) -> None:
+def _draw_title_and_legend(figure: Figure, axes: Axes, facts: DrillFacts, height_in: float) -> None:
+    summary = facts.summary
     began = "injection" if summary.marks.injected_at is not None else "the start of the drill"
     axes.set_xlabel(f"seconds from {began}", labelpad=24)
     for side in ("top", "right", "left"):
@@ -271,8 +271,8 @@ def _draw_title_and_legend(
     figure.text(
         0.012,
         1 - 0.28 / height_in,
-        f"{summary.verdict.upper()}  {summary.kind.prefix}{summary.scenario}: {summary.fault} "
-        f"{', '.join(summary.targets)}",
+        f"{summary.verdict.upper()}  {summary.kind.prefix}{summary.scenario}: "
+        f"{facts.describe_faults()}",
         fontsize=12,
         fontweight="bold",
         color=style.INK,

@@ -26,6 +26,7 @@ from blackstart.model.values.encodings import decode
 from blackstart.model.values.observed import Record
 from blackstart.pace import paced
 from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.facts import facts_of
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary, summary_of, verbatim_summary
 from blackstart.reports.evidence.page import page
@@ -33,11 +34,11 @@ from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.reports.history.record import MissedScheduledRun, missed_runs
 from blackstart.runtime.redaction import mask_record
 
-FORMAT = 7
+FORMAT = 8
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
 Since format 3, the generated sentences in ``summary.json`` may differ between versions.
 Format 4 added the path, cause and fix of a failure, and the result and attachments of the test.
-Formats 5 to 7 contain a drill of format 3 to 5."""
+Formats 5 to 7 contain a drill of format 3 to 5. Format 8 added ``headline`` to the summary."""
 MANIFEST, SIGNATURE, PAGE, DRILL = "manifest.json", "manifest.json.sig", "report.html", "drill/"
 FINDINGS = "findings.json"
 _FINDINGS = TypeAdapter(tuple[TrackedFinding, ...])
@@ -99,7 +100,9 @@ def pack(
         for path in sorted(directory.rglob("*"))
         if path.is_file() and not path.is_symlink()
     }
-    files[f"{DRILL}{SUMMARY}"] = _serialise_summary(verbatim_summary(recorded))
+    files[f"{DRILL}{SUMMARY}"] = _serialise_summary(
+        facts_of(verbatim_summary(recorded), directory).stored_summary()
+    )
     places = () if summary.twin else tuple(_chain_entries(directory.parent, summary.site))
     told = tuple(it for it in findings if it.closed is None or it.closed_by == directory.name)
     files[FINDINGS] = f"{mask_record(_FINDINGS.dump_json(told, indent=1).decode())}\n".encode()
@@ -229,6 +232,8 @@ def verify_pack(files: Mapping[str, bytes]) -> EvidenceManifest:
         try:
             recorded = read_directory(directory)
             told = verbatim_summary(recorded)
+            if manifest.format >= 8:
+                told = facts_of(told, directory).stored_summary()
         except (JournalError, ValueError, LookupError) as error:
             raise Unproven(f"the pack's journal is invalid: {error}") from error
     if told.simulated:

@@ -16,13 +16,14 @@ from blackstart.predict.forecast import report as forecast
 from blackstart.reports.drill import question_table, service_times, timeline_table
 from blackstart.reports.drill.annotations import add_annotations
 from blackstart.reports.drill.directory import RecordedDrill, service_logs
+from blackstart.reports.drill.facts import facts_of
 from blackstart.reports.drill.key_points import (
     describe_gaps,
     describe_updates,
+    hold_note,
     key_points_of,
     remarks_on_test,
 )
-from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import DrillSummary
@@ -67,7 +68,7 @@ def page(
             if not summary.twin
         ],
     )
-    score = forecast.measured_score(summary.score)
+    score = facts_of(summary, recorded.directory).score
     table(
         body,
         f"Forecast: {score}",
@@ -145,14 +146,14 @@ def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillS
     for remark in remarks_on_test(summary):
         paragraph(body, remark)
     question_table.add_questions(body, rows_of_drill(recorded, summary))
-    if recorded.restarted_by_undo:
-        paragraph(body, f"The undo restarted {recorded.restarted_by_undo}.")
+    if gist.facts.restarted:
+        paragraph(body, f"The undo {gist.facts.describe_restarts()}.")
     if summary.twin:
         paragraph(body, f"The real site was not tested. {TWIN_LIMITS}")
     paragraph(body, f"Recovery (RTO): {gist.recovery}.")
     if gist.share is not None:
         bar(body, gist.share, f"{gist.share:.0%} of the objective")
-    if note := hold_note(recorded, summary):
+    if note := hold_note(recorded, gist.facts):
         paragraph(body, note, "faint")
     if gist.to_do:
         SubElement(body, "h2").text = "What to do"
@@ -169,7 +170,7 @@ def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillS
 def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -> Iterable[Row]:
     if summary.test_id:
         yield "test", summary.test_id
-    yield "fault", f"{summary.fault} of {', '.join(summary.targets)}"
+    yield "fault", facts_of(summary, recorded.directory).describe_faults()
     yield from (("update", text) for text in describe_updates(summary))
     if summary.strength.qualifies_result:
         yield "strength", summary.formatted_strength

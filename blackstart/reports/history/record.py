@@ -2,7 +2,6 @@
 
 import os
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta
 from itertools import pairwise
 from operator import not_
@@ -14,7 +13,6 @@ from pydantic import Field, ValidationError
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.scenario_id import ScenarioId
-from blackstart.errors import JournalError
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import HostOutages, Measure
@@ -29,8 +27,7 @@ from blackstart.reports.drill.twin_drills import twin_drill_directories
 from blackstart.reports.history.running import find_running_drill
 from blackstart.runtime.redaction import mask_record
 lazy from blackstart.predict.forecast.scoring import summarise_accuracy
-lazy from blackstart.reports.drill.budget import TimeBudget, applied_budget
-lazy from blackstart.reports.drill.missing_time import explain_missing_time
+lazy from blackstart.reports.drill.facts import facts_of
 lazy from blackstart.reports.drill.previous_times import is_effective_real_drill, recovery_times_of
 lazy from blackstart.reports.drill.summary import DrillSummary, stored_summary
 lazy from blackstart.runtime.permissions import private_directory, private_file
@@ -466,10 +463,8 @@ def _attempt_from_summary(summary: DrillSummary, directory: Path) -> DrillHistor
     """Convert a summary. A twin drill has no recovery times, and its faults end with it."""
     comeback = None if summary.twin else recovery_times_of(summary, directory)
     back_s = comeback.back_s if comeback is not None else {}
-    took_s = None if summary.marks.recovered_at is None else max(back_s.values(), default=None)
-    budget = TimeBudget(summary.budget_s)
-    with suppress(JournalError, IndexError, ValidationError):
-        budget = applied_budget(summary, journal.read(directory / journal.FILE_NAME), took_s)
+    facts = facts_of(summary, directory)
+    took_s, budget = facts.recovery_s, facts.budget
     not_booted = (
         item.target for item in summary.invariants if item.name == EngineVerdictReason.FIRST_BOOT
     )
@@ -480,7 +475,7 @@ def _attempt_from_summary(summary: DrillSummary, directory: Path) -> DrillHistor
         verdict=summary.verdict,
         reason=summary.reason,
         recovery_s=took_s,
-        no_time_reason=explain_missing_time(summary) if is_untimed else "",
+        no_time_reason=facts.no_time_reason if is_untimed else "",
         back_s=back_s,
         budget_s=summary.budget_s,
         hosts=tuple(not_booted) if summary.marks.injected_at is None else summary.targets,

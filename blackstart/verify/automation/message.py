@@ -16,6 +16,7 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count, join_first
 from blackstart.reports.drill.directory import RecordedDrill
+from blackstart.reports.drill.facts import facts_of
 from blackstart.reports.drill.key_points import (
     MOST,
     describe_inside_limits,
@@ -148,8 +149,8 @@ def _describe_drill(
         order = "; once the cause is repaired:" if causes and down.fix else ""
         yield f"  still down: {down.name}{order}"
         yield from fix_lines(down.fix, "    ")
-    if recorded.restarted_by_undo:
-        yield f"  the undo restarted {recorded.restarted_by_undo}"
+    if restarts := facts_of(summary, recorded.directory).describe_restarts():
+        yield f"  the undo {restarts}"
     for warning in filterfalse(listed.__contains__, setup_warnings(recorded, summary)):
         listed.add(warning)
         yield f"  warning: {warning}"

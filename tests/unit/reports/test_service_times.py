@@ -8,7 +8,8 @@ from blackstart.loader.inventory import load
 from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.reports.drill.allure_steps import html_description, list_tables
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.key_points import key_points_of, recovery_s
+from blackstart.reports.drill.facts import facts_of
+from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.previous_times import past_drill
 from blackstart.reports.drill.service_times import TITLE
 from blackstart.reports.drill.summary import summary_of, write_summary
@@ -47,7 +48,7 @@ def test_reported_recovery_time_includes_a_service_that_recovers_later_than_all_
 
 def test_drill_report_has_no_recovery_time_when_a_service_never_recovers(tmp_path):
     recorded, summary = drill(tmp_path, nginx_back(95, None))
-    assert recovery_s(recorded, summary) is None
+    assert facts_of(summary, recorded.directory).recovery_s is None
     assert "nginx on pve1 had not recovered" in key_points_of(recorded, summary).recovery
     assert "everything was back" not in terminal(recorded, summary)
 
