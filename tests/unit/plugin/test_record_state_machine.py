@@ -25,7 +25,7 @@ from tests.support.drills.owner_project import STATUSES, OwnerProject
 from tests.support.reports.page_text import latest_run_of, service_states, survival_cells
 from tests.support.sites.inventories import small_site
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.integration
 
 SCENARIOS = """
 def reach(point):
@@ -246,7 +246,6 @@ def test_failure_shows_in_each_view_although_the_last_test_of_its_run_passed(req
     machine.no_service_is_greener_than_its_verdict()
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("case", CASES, ids="-".join)
 def test_each_problem_outlasts_the_pass_of_a_namesake(case, request):
     machine = OwnerTests()

@@ -12,7 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from tests.support.verify.scripted_host import UNITS, scripted_home
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.integration
 
 WORDS = {0: "go", 1: "no-go", 3: "unproven"}
 units = st.sampled_from(UNITS)

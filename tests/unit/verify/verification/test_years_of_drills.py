@@ -13,7 +13,7 @@ from blackstart.model.results.finding import CAME_BACK
 from tests.support.verify.scripted_host import UNITS
 from tests.unit.verify.verification.scheduled_host import LINKS, Calendar, drilled_home
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.integration
 
 units = st.sampled_from(UNITS)
 drifts = st.dictionaries(units, st.sampled_from(["disabled", "broken"]))
