@@ -16,9 +16,9 @@ groups:
         annotations:
           summary: "{{ $labels.site }}: {{ $labels.scenario }} missed its recovery time objective"
       - alert: ProofTooOld
-        expr: time() - blackstart_drill_last_pass_timestamp_seconds > 90 * 86400
+        expr: time() > blackstart_drill_pass_expiry_timestamp_seconds
         annotations:
-          summary: "{{ $labels.site }}: {{ $labels.scenario }} has not passed for 90 days"
+          summary: "{{ $labels.site }}: {{ $labels.scenario }} has not passed recently"
       - alert: FindingOverdue
         expr: time() > blackstart_findings_next_due_timestamp_seconds
         annotations:

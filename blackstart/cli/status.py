@@ -39,8 +39,9 @@ def status(inventory_file: str, drills: Path, wait: bool) -> None:
     Says whether a reboot is safe, when each drill last passed, and what is open. It reads the same
     record as the status page, and contacts no host.
 
-    Exit code 0: nothing is wrong; 1: something has failed; 3: something is unproven, or a drill is
-    running. After --wait has followed drills, it is that of their worst verdict.
+    Exit code 0: nothing is wrong; 1: something has failed; 3: something is unproven, too old or
+    slower than usual, or a drill is running. After --wait has followed drills, it is that of
+    their worst verdict.
     """
     file = Path(inventory_file)
     inventory = load(file)

@@ -7,10 +7,13 @@ a word, so none depends on its colour. On a narrow screen, each row of a wide ta
 
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import quote
 from xml.etree.ElementTree import Element, SubElement, tostring
 
 from blackstart.runtime.redaction import mask_element
+lazy from blackstart.model.repairs.display import Step
 
 STYLE = """
 :root { color-scheme: light dark; --ink: #1b2230; --faint: #586174; --line: #dce0e7;
@@ -30,6 +33,10 @@ p, ul { margin: .5rem 0 } ul { padding-left: 1.25rem }
 a { color: var(--down) }
 code { font: .8125rem/1.5 ui-monospace, monospace; background: var(--band); padding: .15em .4em;
   border-radius: .375rem; white-space: pre-wrap }
+.step { margin: .25rem 0 } .step > b { color: var(--faint); font-weight: 600 }
+code.command { display: block; margin: .125rem 0 .375rem; padding: .3rem .6rem;
+  overflow-wrap: anywhere; -webkit-user-select: all; user-select: all }
+nav { display: flex; flex-wrap: wrap; gap: 0 1rem; margin-bottom: .5rem; font-size: .875rem }
 summary { cursor: pointer; color: var(--faint); font-size: .875rem; padding: .25rem 0 }
 .faint { color: var(--faint); font-size: .875rem }
 .pass { color: var(--pass) } .unproven { color: var(--unproven); font-weight: bold }
@@ -129,6 +136,30 @@ def bullet_list(body: Element, items: Iterable[str]) -> None:
     held = SubElement(body, "ul")
     for item in items:
         SubElement(held, "li").text = item
+
+
+def add_steps(body: Element, steps: Iterable[Step]) -> None:
+    """Add a paragraph for each step. One click selects its whole command."""
+    for step in steps:
+        line = SubElement(body, "p", {"class": "step"})
+        if step.label:
+            SubElement(line, "b").text = f"{step.label}: "
+        SubElement(line, "span").text = step.text + ": " * bool(step.text and step.command)
+        if step.command:
+            SubElement(line, "code", {"class": "command"}).text = step.command
+
+
+def navigation(links: Iterable[TableLinkCell]) -> Element:
+    """Return a row of links to other pages."""
+    row = Element("nav")
+    for link in links:
+        SubElement(row, "a", href=link.url).text = link.text
+    return row
+
+
+def relative_url(target: Path, folder: Path) -> str:
+    """Return the address of a file, for a page in a folder."""
+    return quote(target.resolve().relative_to(folder.resolve(), walk_up=True).as_posix())
 
 
 def bar(body: Element, share: float, about: str) -> None:

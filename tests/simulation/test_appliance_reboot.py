@@ -88,8 +88,8 @@ def test_unfinished_command_is_a_warning_in_the_result_and_the_report(tmp_path, 
     summary = stored_summary(harness.drills / "one")
     assert summary.compared
     assert any(
-        text in remark
-        for remark in key_points_of(read_directory(harness.drills / "one"), summary).to_do
+        text in step.text
+        for step in key_points_of(read_directory(harness.drills / "one"), summary).to_do
     )
 
 

@@ -106,7 +106,8 @@ def views(harness):
     summary = summary_of(recorded)
     terminal = "\n".join(brief_result_lines(summary, recorded.directory))
     message = compose_drill_message("lab", [recorded])
-    return terminal, message, "\n".join(key_points_of(recorded, summary).to_do)
+    points = key_points_of(recorded, summary)
+    return terminal, message, "\n".join(map(" ".join, (*points.to_do, *points.repairs)))
 
 
 def still_down(harness):
@@ -132,7 +133,7 @@ def test_every_fault_names_what_is_still_down_with_its_command(prepare, family):
     assert "still down: notes on nas1" in terminal.splitlines()[0]
     assert "still down: notes on nas1" in message.title
     for text in (terminal, message.body, to_do):
-        assert "still down" in text
+        assert "still down" in text.lower()
         assert "systemctl restart notes.service" in text
     assert not host.restarts
 

@@ -46,7 +46,8 @@ def everything_shown(harness: Harness) -> str:
     directory = harness.drills / "one"
     summary = summarise(directory)
     result = (line.text for line in lines(summary, directory))
-    advice = key_points_of(read_directory(directory), summary).to_do
+    points = key_points_of(read_directory(directory), summary)
+    advice = map(" ".join, (*points.to_do, *points.repairs))
     return "\n".join((*harness.watcher.notes, *result, *advice, summary.model_dump_json()))
 
 

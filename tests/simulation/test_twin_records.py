@@ -88,8 +88,7 @@ def status() -> StoredSiteStatus:
 
 
 def home_assistant() -> dict[str, Any]:
-    found = status()
-    return dict(messages(SITE, found.history, found.book, None, NOW.date()))
+    return dict(messages(status(), None, None))
 
 
 def test_twin_drill_is_labelled_as_twin_in_the_summary_file_and_terminal_output() -> None:
@@ -211,7 +210,7 @@ def test_status_shows_a_failed_twin_drill_until_the_scenario_passes_on_twins_or_
     assert {it.source for it in failed.book.open_findings} == {f"{SCENARIO} on twins"}
     html = render_page([SITE], REAL)
     assert html.count(">TWIN</span>") == len(failed.book.open_findings)
-    assert "Evidence: reports/twin/drills/day1" in html
+    assert "reports/twin/drills/day1" in html
     assert home_assistant()["blackstart/lab/state"]["problem"] == "ON"
     drill(2, twin=twin)
     fixed = status()

@@ -1,12 +1,24 @@
 """Format a suggestion for display. Every view uses these, so no ``fix:`` lacks its assumption."""
 
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import NamedTuple
+
 from blackstart.model.results.fix_text import changing_commands
-from blackstart.model.results.fixes import FIX, for_pasting, label_of, with_condition
+from blackstart.model.results.fixes import FIX, Fix, for_pasting, label_of, with_condition
 lazy from blackstart.model.repairs.catalogue import assumptions_of, undo_steps_of
 
 ASSUMES = "assumes"
 DEFAULT_ASSUMPTION = "What this command changes was not set up on purpose."
 """The assumption of a fix without a known kind, such as that of a user's check."""
+
+
+class Step(NamedTuple):
+    """An instruction on a page. Its ``command`` can be pasted as it is."""
+
+    label: str
+    text: str = ""
+    command: str = ""
 
 
 def _assumptions(fix: str) -> list[str]:
@@ -25,6 +37,20 @@ def fix_fields(fix: str, *, detailed: bool = False) -> list[tuple[str, str]]:
     fields = [(label_of(fix), for_pasting(fix))]
     fields += [(ASSUMES, " ".join(assumptions))] if assumptions else []
     return fields + [("undo", step) for step in undo_steps_of(fix) if detailed]
+
+
+def fix_steps(fix: str) -> Iterator[Step]:
+    """Yield a suggestion for a page, with its commands apart from the words that precede them."""
+    if not fix:
+        return
+    (label, text), *details = fix_fields(fix, detailed=True)
+    data = Fix.parse(with_condition(fix)).data
+    commands = Fix(replace(data, preface="", kinds=()))
+    if commands.is_pasteable:
+        yield Step(label.capitalize(), data.preface, for_pasting(commands))
+    else:
+        yield Step(label.capitalize(), text)
+    yield from (Step(name.capitalize(), detail) for name, detail in details)
 
 
 def fix_lines(fix: str, indent: str = "  ") -> list[str]:

@@ -32,9 +32,10 @@ from blackstart.reports.drill.allure_results import (
     write_metadata,
 )
 from blackstart.reports.drill.contents import ReportContents, load_report_contents
-from blackstart.reports.drill.drill_pages import DRILLS, update_drill_pages
+from blackstart.reports.drill.drill_pages import update_drill_pages
 from blackstart.reports.drill.overview import MARK, AllureLinks
 from blackstart.reports.drill.sites import StatusReader
+from blackstart.reports.history.links import INDEX
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import write_private
 from blackstart.ui.terminal import format_line
@@ -149,7 +150,7 @@ class _HtmlResourceCollector(HTMLParser):
 # --- Generating the report.
 
 NAME = "blackstart"
-INDEX, PAGE = "index.html", "allure.html"
+PAGE = "allure.html"
 HISTORY = "history.jsonl"
 MANIFEST = ".allure-files"
 """Lists the files that Allure has put into a report's folder; no others are removed."""
@@ -250,7 +251,7 @@ def _write_own_pages(out: Path, found: ReportContents, allure: AllureLinks) -> N
     _write_overview(out, found, allure)  # first, because it marks the folder as a report
     if is_new:
         (out / MANIFEST).touch()
-    update_drill_pages((drill.directory for drill in found.all_drills), out / DRILLS)
+    update_drill_pages(found, out)
 
 
 def _generate_allure(
@@ -331,7 +332,7 @@ def _write_overview(out: Path, found: ReportContents, allure: AllureLinks) -> No
     """Write the overview. Without a new Allure page, it links to the previous one."""
     if allure.missing and (out / PAGE).is_file():
         allure = replace(allure, page=PAGE)
-    write_private(out / INDEX, overview.page(found, allure, datetime.now(UTC)), verbatim=True)
+    write_private(out / INDEX, overview.page(found, allure, datetime.now(UTC), out), verbatim=True)
 
 
 def _replace_allure_files(made: Path, out: Path) -> None:

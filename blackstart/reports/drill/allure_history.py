@@ -21,7 +21,7 @@ from blackstart.reports.history.record import DrillHistoryEntry
 from blackstart.runtime.permissions import write_private
 
 MAX_RUNS = 30
-"""How many runs of a scenario are in Allure's history; the overview lists all."""
+"""How many runs of a scenario are in Allure's history; the report has a page for each."""
 MAX_REPORTS = 100
 RECOVERY = "recovery"
 _Point = dict[str, Any]

@@ -34,7 +34,7 @@ from blackstart.reports.drill.key_points import (
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.runtime.redaction import mask
-from blackstart.ui.web import bullet_list, paragraph, table
+from blackstart.ui.web import add_steps, paragraph, table
 
 EPIC = "blackstart"
 DIFFERENCES = "Differences after the drill"
@@ -174,9 +174,9 @@ def _add_result(body: Element, recorded: RecordedDrill, summary: DrillSummary) -
         paragraph(body, TWIN_LIMITS)
     if note := hold_note(recorded, key_points.facts):
         paragraph(body, note)
-    if key_points.to_do:
+    if key_points.to_do or key_points.repairs:
         SubElement(SubElement(body, "p"), "b").text = "What to do"
-        bullet_list(body, key_points.to_do)
+        add_steps(body, (*key_points.to_do, *key_points.repairs))
     table(body, "", COLUMNS, (row for host in summary.hosts for row in host.table))
 
 

@@ -40,6 +40,8 @@ from blackstart.reports.survival.model import ServiceSurvivalTable
 lazy from blackstart.reports.survival.collect import survival_of_drills
 
 BY_STATUS = {"passed": Verdict.PASS, "failed": Verdict.FAIL, "skipped": None}
+MAX_DETAILED = 50
+"""How many drills of the latest run are read in full, besides each scenario's latest result."""
 FOUND = "blackstart.errors.Found: "
 """The prefix of a failed check's message, which Allure would count as a broken test."""
 
@@ -93,7 +95,7 @@ class ReportContents:
     - ``results``: pytest's Allure results.
     - ``drills``: the latest results and runs, and any drill that is unreadable or left a fault.
     - ``earlier``: all other drills.
-    - ``latest_run``: those of ``drills`` that the latest pytest run has left.
+    - ``latest_run``: the drills that the latest pytest run has left.
     - ``stored``: every readable drill, by directory.
     - ``forecasts``: the files with each site's latest power forecast.
     - ``survival``: what each site's services have survived in all of its real drills.
@@ -140,10 +142,16 @@ def load_report_contents(
         for site in dict.fromkeys(stored[path].site for path in (run if reported else stored))
     ]
     current = {attempt.drill: attempt for site in sites for attempt in _current_drills(site)}
+    detailed = set(run[-MAX_DETAILED:])
     shown = {
         path: _load_drill(path, ended.get(path.name), current.get(path.name))
         for path in every
-        if path.name in current or path in run or path not in stored
+        if path.name in current or path in detailed or path not in stored
+    }
+    earlier = {
+        path: ReportedDrill(path, drill.attempt.verdict, drill.attempt.reason)
+        for path, drill in stored.items()
+        if path not in shown
     }
     damaged = [path for path in every if run and path not in stored and path > run[0]]
     names = {path.name for path in every}
@@ -154,16 +162,12 @@ def load_report_contents(
     return ReportContents(
         results=given,
         drills=list(shown.values()),
-        earlier=[
-            ReportedDrill(path, drill.attempt.verdict, drill.attempt.reason)
-            for path, drill in stored.items()
-            if path not in shown
-        ],
+        earlier=list(earlier.values()),
         tests=tests,
         skipped=len(others) - len(tests),
         kind=kind,
         sites=sites,
-        latest_run=[shown[path] for path in (*run, *damaged)],
+        latest_run=[shown.get(path) or earlier[path] for path in (*run, *damaged)],
         stored=stored,
         forecasts=[own for own in saved_forecast_files(drills) if not sites or own.stem in powered],
         survival=[

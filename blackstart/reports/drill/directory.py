@@ -42,6 +42,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.differences import FactDifference
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.shipped import resolve_shipped
 
 SAMPLES = "samples.json"
 FACTS_BEFORE = "facts-before.json"
@@ -159,7 +160,11 @@ class RecordedDrill:
 
     def command_line(self, words: str) -> str:
         """Return a blackstart command line for this drill's site, to print in its report."""
-        return blackstart_command(words, inventory=self.begin_entry.inventory)
+        recorded = self.begin_entry.inventory
+        if recorded and not Path(resolve_shipped(recorded)).is_file():
+            moved = filter(Path.is_file, inventory_locations(recorded, self.directory))
+            recorded = next(moved, recorded)
+        return blackstart_command(words, inventory=recorded)
 
     def time_of_step(self, kind: type[JournalStep]) -> float | None:
         """Return when a journal step was first written, in seconds on the drill's clock."""
@@ -186,6 +191,12 @@ def read_directory(directory: Path) -> RecordedDrill:
         ),
         unreadable=tuple(unreadable),
     )
+
+
+def inventory_locations(recorded: str, drill: Path) -> tuple[Path, ...]:
+    """Return where a drill's inventory may be now; it may have moved together with ``reports/``."""
+    file, home = Path(resolve_shipped(recorded)), drill.absolute().parent.parent.parent
+    return file, home / file.name, home / "inventory" / file.name
 
 
 def read_site_drills(journals: Iterable[Path], site: str) -> Iterator[RecordedDrill]:

@@ -5,6 +5,8 @@ from dataclasses import dataclass
 
 from blackstart.drills.safety.journal_steps import GuardAnswer
 from blackstart.model.faults.strength import INSIDE_LIMITS
+from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
+from blackstart.model.repairs.display import Step, fix_steps
 from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
@@ -21,8 +23,8 @@ from blackstart.reports.drill.follow_ups import describe_follow_ups, read_follow
 from blackstart.reports.drill.service_times import describe_last, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.drill.workloads import describe_unmeasured_loss
-from blackstart.reports.findings.drill_runs import finding_ids
-lazy from blackstart.model.repairs.display import append_fix
+from blackstart.reports.findings.commands import REPAIRED, RETEST, repeat_drill
+from blackstart.reports.findings.drill_runs import finding_ids, retest_details
 lazy from blackstart.observe.suites.judge import NAME as SUITE
 
 MOST = 5
@@ -34,14 +36,16 @@ class DrillHighlights:
     """The key points of one drill, as text for a report.
 
     ``recovery`` compares the recovery time with its objective (RTO). ``share`` is their ratio, or
-    ``None`` if not everything recovered, or if the drill ran on twins.
+    ``None`` if not everything recovered, or if the drill ran on twins. ``to_do`` has what the drill
+    has left behind or warns of. ``repairs`` has its causes, each with its fix, and its retest.
     """
 
     cause: str
     recovery: str
     share: float | None
     facts: DrillFacts
-    to_do: tuple[str, ...]
+    to_do: tuple[Step, ...]
+    repairs: tuple[Step, ...]
 
 
 def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighlights:
@@ -63,13 +67,8 @@ def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighli
         recovery = f"not measured: {facts.no_time_reason} ({budget})"
     recovery = "; ".join((recovery, *follow_up_times(recorded, summary)))
     share = None if took_s is None else took_s / budget.seconds
-    return DrillHighlights(
-        explain_verdict(recorded, summary),
-        recovery,
-        share,
-        facts,
-        tuple(_next_steps(recorded, summary)),
-    )
+    steps = tuple(_next_steps(recorded, summary)), tuple(_repair_steps(recorded, summary))
+    return DrillHighlights(explain_verdict(recorded, summary), recovery, share, facts, *steps)
 
 
 def describe_recovered(summary: DrillSummary) -> str:
@@ -210,35 +209,47 @@ def list_causes(recorded: RecordedDrill, summary: DrillSummary) -> list[str]:
     return [with_plain_name(f"{item.name} [{item.target}]: {item.reason}") for item in causes]
 
 
-def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]:
-    if summary.kind is not SiteKind.REAL:
-        yield from (
-            f"a real drill would be refused by the guard {reason}"
-            for reason in summary.not_permitted
-        )
-        yield from (
-            with_plain_name(f"{item.name} [{item.target}]: {item.reason}")
-            for item in summary.judgements_with(summary.verdict)[:MOST]
-            if summary.verdict is not Verdict.PASS
-        )
+def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[Step]:
+    is_real = summary.kind is SiteKind.REAL
+    if summary.open_faults and is_real:
+        yield Step("Revert the fault", command=recorded.command_line("recover"))
+    for down in recorded.still_down:
+        yield from (Step("Still down", down.name), *fix_steps(down.fix))
+    for reason in summary.not_permitted:
+        yield Step("Warning", f"a real drill would be refused by the guard {reason}")
+    if is_real:
+        yield from (Step("Warning", text) for text in setup_warnings(recorded, summary))
+        yield from (Step("Refused", reason) for reason in summary.refused)
+
+
+def _repair_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[Step]:
+    if summary.verdict is Verdict.PASS or summary.refused:
         return
-    if summary.open_faults:
-        yield f"revert the fault: {recorded.command_line('recover')}"
-    yield from (append_fix(f"still down: {item.name}", item.fix) for item in recorded.still_down)
-    yield from setup_warnings(recorded, summary)
-    if summary.verdict is Verdict.PASS:
-        return
-    if summary.refused:
-        yield from summary.refused
-        return
-    wrong = list_causes(recorded, summary)
-    yield from wrong[:MOST]
-    if len(wrong) > MOST:
-        yield f"{len(wrong) - MOST} more are listed below"
-    if ids := " ".join(finding_ids(summary) if summary.verdict is Verdict.FAIL else ()):
-        yield f"after the repair: {recorded.command_line(f'findings repaired {ids}')}"
-    elif summary.verdict is Verdict.UNPROVEN and not summary.plan_only:
-        yield "run the drill again, because this one is unproven"
+    results = summary.judgements_with(summary.verdict)
+    causes = root_causes_first(results, recorded.subjects, summary.probes)
+    for cause in causes[:MOST]:
+        yield Step("Cause", with_plain_name(f"{cause.name} [{cause.target}]: {cause.problem}"))
+        yield from fix_steps(cause.fix)
+    if len(causes) > MOST:
+        yield Step("", f"and {len(causes) - MOST} more")
+    if summary.kind is SiteKind.REAL and not summary.plan_only:
+        if ids := " ".join(finding_ids(summary) if summary.verdict is Verdict.FAIL else ()):
+            yield Step(REPAIRED, command=recorded.command_line(f"findings repaired {ids}"))
+        yield Step(RETEST, command=recorded.command_line(retest_drill(recorded, summary)))
+
+
+def is_on_rack(summary: DrillSummary) -> bool:
+    """Return whether a drill ran on the rack, which alone records more than its hosts' kernels."""
+    return any(not key.startswith("kernel of ") for key in summary.environment)
+
+
+def retest_drill(recorded: RecordedDrill, summary: DrillSummary) -> str:
+    """Return blackstart's arguments that repeat a real drill."""
+    guests = [result.target for result in summary.invariants if result.name == RESTORE_JUDGEMENT]
+    arming = () if is_on_rack(summary) else ("--arm", summary.site)
+    return repeat_drill(
+        summary.scenario, retest_details(summary, recorded.directory), guests, arming
+    )
 
 
 def describe_updates(summary: DrillSummary) -> Iterator[str]:

@@ -7,6 +7,7 @@ has every step, attachment and trend.
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from pathlib import Path
 from textwrap import shorten
 from xml.etree.ElementTree import Element, SubElement
 
@@ -28,24 +29,30 @@ from blackstart.reports.drill import (
 )
 from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import DrillDetails, ReportContents, ReportedDrill
-from blackstart.reports.drill.drill_pages import page_url
+from blackstart.reports.drill.drill_pages import ALL_DRILLS
 from blackstart.reports.drill.key_points import describe_gaps, remarks_on_test
 from blackstart.reports.drill.latest import count_verdicts, report_headline
 from blackstart.reports.drill.service_times import describe_last
+from blackstart.reports.findings import card as finding_card
 from blackstart.reports.history.hosts import WORST_FIRST
+from blackstart.reports.history.links import page_url
 from blackstart.reports.history.record import ScenarioHistory
 from blackstart.reports.history.status import StatusHeadline
 from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.survival import page as survival_page
 from blackstart.reports.titles import drill_title
 from blackstart.ui.web import (
+    TableLinkCell,
+    add_steps,
     bar,
     bullet_list,
     collapsed,
     format_minute,
     headline,
+    navigation,
     new_page,
     paragraph,
+    relative_url,
     serialise_page,
     table,
 )
@@ -53,7 +60,7 @@ from blackstart.ui.web import (
 STYLE = (
     timeline_table.STYLE
     + question_table.STYLE
-    + repairs.STYLE
+    + finding_card.STYLE
     + trend.STYLE
     + timeline.STYLE
     + memory_curve.STYLE
@@ -99,29 +106,35 @@ class AllureLinks:
     served: bool = False
 
 
-def page(contents: ReportContents, allure: AllureLinks, now: datetime) -> str:
-    """Render the overview page as HTML."""
+def page(
+    contents: ReportContents, allure: AllureLinks, now: datetime, folder: Path = Path()
+) -> str:
+    """Render the overview page as HTML, for a file in ``folder``."""
     summaries = [drill.details.summary for drill in contents.drills if drill.details is not None]
     sites = ", ".join(site.name for site in contents.sites)
     root, body = new_page(f"blackstart: {sites or 'report'}", STYLE)
     body.set("id", ID)
+    body.append(navigation(_list_links(contents, folder)))
     _add_headline(body, contents)
     paragraph(body, " · ".join(filter(None, (sites, f"written {format_minute(now)}"))), "faint")
     _add_allure_link(body, allure)
-    for survival in contents.survival:
-        survival_page.add_link(body, survival)
     is_real, with_site = contents.kind is SiteKind.REAL, len(contents.sites) > 1
+    for survival in contents.survival:
+        survival_page.add_link(body, survival, with_site=with_site)
     for site in contents.sites:
         if is_real and any(len(line.attempts) > 1 for line in site.lines):
             title = f"Latest results of {site.name}" if with_site else "Latest results"
             runs.add_latest_results(body, title, contents, site.latest)
-        repairs.add_findings(body, site, now, with_site=with_site)
+        repairs.add_findings(
+            body, site, site.finding_cards(now.date(), page_url), with_site=with_site
+        )
         repairs.add_warnings(body, site)
     lines = {result.drill: line for site in contents.sites for line, result in site.latest}
     for drill in _sort_worst_first(contents.drills):
         name = drill.directory.name
         card = SubElement(body, "article", {"data-verdict": drill.verdict.value, "id": name})
         _fill_drill_card(card, drill, allure, brief=len(contents.drills) >= BRIEF_FROM)
+        _add_next_steps(card, drill, contents)
         if name in lines and len(lines[name].attempts) > 1:
             _add_past_runs(SubElement(card, "section"), lines[name], with_times=is_real)
     if gaps := [*describe_gaps(summaries)]:
@@ -140,6 +153,14 @@ def page(contents: ReportContents, allure: AllureLinks, now: datetime) -> str:
     return serialise_page(root)
 
 
+def _list_links(contents: ReportContents, folder: Path) -> Iterator[TableLinkCell]:
+    for site in contents.sites:
+        if site.status and site.status.page_file:
+            url = relative_url(site.status.page_file, folder)
+            yield TableLinkCell(f"Status of {site.name}", url)
+    yield TableLinkCell("All drills", page_url(ALL_DRILLS))
+
+
 def headlines(contents: ReportContents) -> list[StatusHeadline]:
     """Return what the top of the overview states; the first and worst is its headline."""
     ordered = sorted(_each_headline(contents), key=lambda own: WORST_FIRST.index(own.verdict))
@@ -148,7 +169,8 @@ def headlines(contents: ReportContents) -> list[StatusHeadline]:
 
 def _each_headline(contents: ReportContents) -> Iterator[StatusHeadline]:
     """Yield each site's status, and count the results that are in no site's record."""
-    uncounted = {drill.directory.name: drill.verdict for drill in contents.drills}
+    drills = (*contents.drills, *contents.latest_run)
+    uncounted = {drill.directory.name: drill.verdict for drill in drills}
     for site in contents.sites:
         attempts = (attempt for line in site.lines for attempt in line.attempts)
         own = {item.drill: item.verdict for item in attempts if item.drill in uncounted}
@@ -168,7 +190,7 @@ def _add_headline(body: Element, contents: ReportContents) -> None:
     text = f"{first.text}; FAULTS NOT REVERTED: {left}" if left else first.text
     marks = () if contents.kind is SiteKind.REAL else (contents.kind.value,)
     headline(body, "h1", first.verdict, text, marks)
-    if first.word in ("GO", "NO-GO"):  # the text repeats any other word, such as OVERDUE
+    if first.word in ("GO", "NO-GO", "RUNNING"):  # the text repeats any other word, such as OVERDUE
         body[-1][0].text = first.word
     if first.detail:
         paragraph(body, shorten_reason(first.detail))
@@ -267,7 +289,7 @@ def _fill_drill_card(
         if details.memory is not None and summary.memory is not None:
             paragraph(right, f"Memory of {summary.memory.describe()}", "faint")
             right.append(memory_curve.draw(details.memory))
-    _add_differences_and_next_steps(card, details, drill.reason)
+    _add_differences(card, details)
 
 
 def _add_monitors(body: Element, details: DrillDetails) -> None:
@@ -280,16 +302,28 @@ def _add_monitors(body: Element, details: DrillDetails) -> None:
             paragraph(body, f"Monitors {summary.monitors.describe_gaps()}", "faint")
 
 
-def _add_differences_and_next_steps(card: Element, details: DrillDetails, reason: str) -> None:
+def _add_differences(card: Element, details: DrillDetails) -> None:
     summary = details.summary
     if rows := [row for host in summary.hosts for row in host.table]:
         table(collapsed(card, f"Differences after the drill ({len(rows)})"), "", COLUMNS, rows)
     unmeasured = [it.distrusted for it in summary.probes if it.distrusted is not None]
     if unmeasured:
         paragraph(card, f"Not measured: {join_first(unmeasured, MOST, '; ')}", "faint")
-    to_do = [without_log_metadata(item) for item in details.gist.to_do if item not in reason]
-    if to_do:
-        bullet_list(card, to_do)
+
+
+def _add_next_steps(card: Element, drill: ReportedDrill, contents: ReportContents) -> None:
+    """Add what to do after a drill. Its tracked findings have their own cards for that."""
+    if drill.details is None:
+        return
+    gist, books = drill.details.gist, (site.status.book for site in contents.sites if site.status)
+    findings = [finding for book in books for finding in book.findings_of(drill.directory.name)]
+    steps = (*gist.to_do, *(() if findings else gist.repairs))
+    add_steps(card, (step._replace(text=without_log_metadata(step.text)) for step in steps))
+    for finding in findings:
+        line = SubElement(card, "p")
+        if finding.closed is None:
+            line = SubElement(line, "a", href=f"#finding-{finding.id}")
+        line.text = f"Finding {finding.id}, {finding.subject}: {finding.state.label}"
 
 
 def _add_recovery_time(body: Element, details: DrillDetails) -> None:

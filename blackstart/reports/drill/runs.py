@@ -1,19 +1,23 @@
 """The overview's tables of drills: the latest result of each scenario, and lists of runs."""
 
 from collections.abc import Iterable, Sequence
-from xml.etree.ElementTree import Element
+from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.contents import ReportContents
-from blackstart.reports.drill.drill_pages import page_url
+from blackstart.reports.drill.drill_pages import ALL_DRILLS
 from blackstart.reports.drill.latest import LatestDrillResult, latest_results
 from blackstart.reports.drill.trend import describe_trend
+from blackstart.reports.history.links import page_url
 from blackstart.reports.history.record import DrillHistoryEntry, ScenarioHistory
 from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.titles import drill_title
 from blackstart.ui.web import TableLinkCell, collapsed, format_minute, table
 lazy from blackstart.reports.history.table import FLAKY
+
+MAX_ROWS = 30
+"""How many drills a table lists; the page of all drills has the rest."""
 
 
 def add_latest_results(
@@ -38,7 +42,7 @@ def add_latest_results(
 
 
 def add_runs(parent: Element, line: ScenarioHistory) -> None:
-    """Add a folded table of all runs of a scenario, the newest first."""
+    """Add a folded table of the latest runs of a scenario, the newest first."""
     rows = (
         (
             _result_word(attempt),
@@ -46,10 +50,17 @@ def add_runs(parent: Element, line: ScenarioHistory) -> None:
             _format_recovery(attempt),
             without_log_metadata(attempt.qualified_reason),
         )
-        for attempt in reversed(line.attempts)
+        for attempt in reversed(line.attempts[-MAX_ROWS:])
     )
-    folded = collapsed(parent, f"All {len(line.attempts)} runs, with their reasons and timelines")
+    folded = collapsed(parent, f"{len(line.attempts)} runs, with their reasons and timelines")
     table(folded, "", ("", "started", "recovery", "reason"), rows)
+    _link_earlier(folded, len(line.attempts))
+
+
+def _link_earlier(parent: Element, total: int) -> None:
+    if total > MAX_ROWS:
+        link = SubElement(SubElement(parent, "p"), "a", href=page_url(ALL_DRILLS))
+        link.text = f"{total - MAX_ROWS} earlier ones are among all drills"
 
 
 def add_twin_results(body: Element, lines: Sequence[ScenarioHistory]) -> None:
@@ -70,13 +81,19 @@ def add_other_drills(body: Element, contents: ReportContents) -> None:
     """Add the drills that are in no scenario's table, such as plans and those of other sites."""
     lines = (line for site in contents.sites for line in site.lines)
     listed = {attempt.drill for line in lines for attempt in line.attempts}
-    rows = [
-        (TableLinkCell(name, page_url(name)), drill.verdict.value, shorten_reason(drill.reason))
-        for drill in reversed(contents.earlier)
-        if (name := drill.directory.name) not in listed
-    ]
-    if rows:
-        table(collapsed(body, f"Other stored drills ({len(rows)})"), "", (), rows)
+    others = [drill for drill in contents.earlier if drill.directory.name not in listed]
+    rows = (
+        (
+            TableLinkCell(drill.directory.name, page_url(drill.directory.name)),
+            drill.verdict.value,
+            shorten_reason(drill.reason),
+        )
+        for drill in reversed(others[-MAX_ROWS:])
+    )
+    if others:
+        folded = collapsed(body, f"Other stored drills ({len(others)})")
+        table(folded, "", (), rows)
+        _link_earlier(folded, len(others))
 
 
 def _result_word(attempt: DrillHistoryEntry) -> str:

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import date
 from functools import cached_property
 from pathlib import Path
 
@@ -11,7 +12,9 @@ from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import BlackstartError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
+from blackstart.reports.drill.directory import inventory_locations
 from blackstart.reports.drill.latest import LatestDrillResult, latest_results
+from blackstart.reports.findings.card import FindingCards
 from blackstart.reports.findings.store import FindingStore, load_current_findings
 from blackstart.reports.history.record import (
     ScenarioHistory,
@@ -21,7 +24,6 @@ from blackstart.reports.history.record import (
 )
 from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.runtime.directories import RACK_INVENTORY
-from blackstart.runtime.shipped import resolve_shipped
 
 StatusReader = Callable[[Inventory, str, Path], StoredSiteStatus]
 """Reads a site's status, given its inventory, that inventory's file and the directory of drills."""
@@ -41,6 +43,17 @@ class ReportedSite:
     def latest(self) -> list[LatestDrillResult]:
         """The latest result of each scenario and target, failures first."""
         return latest_results(self.lines)
+
+    def finding_cards(self, today: date, page_url: Callable[[str], str]) -> FindingCards:
+        """Return the cards for a page of the report. They link only to drills that still exist."""
+        drills = {attempt.drill for line in self.lines for attempt in line.attempts}
+        return FindingCards(
+            today,
+            self.status.inventory if self.status else None,
+            self.status.inventory_file if self.status else None,
+            self.status.drills.absolute() if self.status else None,
+            lambda drill: page_url(drill) if drill in drills else "",
+        )
 
 
 def review_drills(site: str, stored: Iterable[StoredDrill]) -> ReportedSite:
@@ -69,9 +82,7 @@ def _find_inventory(site: str, drill: Path) -> tuple[Inventory | None, str]:
         begin = journal.read(drill / journal.FILE_NAME).begin
     except READ_ERRORS:
         return None, ""
-    recorded = Path(resolve_shipped(str(begin.inventory or RACK_INVENTORY)))
-    home = drill.absolute().parent.parent.parent
-    for file in (recorded, home / recorded.name, home / "inventory" / recorded.name):
+    for file in inventory_locations(begin.inventory or RACK_INVENTORY, drill):
         with suppress(BlackstartError, *READ_ERRORS):
             if file.is_file() and (inventory := load(file, own_faults=False)).site == site:
                 return inventory, str(file)

@@ -4,7 +4,6 @@ Each line begins with a label, so that the output can be searched with ``grep`` 
 colour (no-color.org). Lines are wrapped only on a terminal.
 """
 
-import shlex
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -14,10 +13,8 @@ from textwrap import shorten
 from rich.console import Console
 
 from blackstart.drills.safety.options import DrillObserver, ProgressMessage, ProgressMessageKind
-from blackstart.drills.safety.scenario_id import retest_arguments
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
-from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
 from blackstart.model.results import offline
 from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.invariant_names import ADDRESSES_RETURN, CAME_BACK, FAILOVER
@@ -41,6 +38,8 @@ from blackstart.reports.drill.key_points import (
     describe_still_down,
     describe_updates,
     follow_up_times,
+    is_on_rack,
+    retest_drill,
     setup_warnings,
     warnings_of,
 )
@@ -418,21 +417,13 @@ def _next_step(recorded: RecordedDrill, summary: DrillSummary) -> str:
         return _next_step_after_copy(summary)
     if summary.open_faults and summary.rescue:
         return summary.rescue[0]
-    # Only the rack records more about its environment than the kernels of the hosts.
-    on_rack = any(not key.startswith("kernel of ") for key in summary.environment)
     if summary.refused:
         return "fix the cause of the refusal, then run the same command again"
     if summary.plan_only:
-        return step_after_plan(None if on_rack else summary.site)
+        return step_after_plan(None if is_on_rack(summary) else summary.site)
     if summary.verdict is Verdict.PASS:
         return blackstart_command("report --open-hint")
-    guests = [result.target for result in summary.invariants if result.name == RESTORE_JUDGEMENT]
-    selection = retest_arguments(summary.scenario, summary.test, guests)
-    arming = () if on_rack else ("--arm", summary.site)
-    waived = recorded.begin_entry.waived
-    waivers = (word for pair in waived.items() for word in ("--waive", "=".join(pair)))
-    arguments = shlex.join([*selection, *summary.strength.options(), *waivers, *arming])
-    return f"{blackstart_command(arguments)}  # retest after the repair"
+    return f"{blackstart_command(retest_drill(recorded, summary))}  # retest after the repair"
 
 
 def _next_step_after_copy(summary: DrillSummary) -> str:

@@ -6,7 +6,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.drill_pages import page_url
+from blackstart.reports.history.links import page_url
 from blackstart.reports.history.record import (
     FLOOR_S,
     LEAST,

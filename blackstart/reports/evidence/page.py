@@ -8,8 +8,6 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.drills.safety.journal_steps import BackupsKnown, GuardAnswer, PeopleTold
 from blackstart.model.hypervisors.restore_points import UPGRADE_JUDGEMENT
-from blackstart.model.repairs.catalogue import assumptions_of, kinds_of, undo_steps_of
-from blackstart.model.results.fixes import for_pasting
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast import report as forecast
@@ -31,14 +29,17 @@ from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.reports.history.record import MissedScheduledRun
 from blackstart.ui.web import (
     Row,
+    add_steps,
     bar,
-    bullet_list,
     headline,
     new_page,
     paragraph,
     serialise_page,
     table,
 )
+
+TO_DO = "to-do"
+"""The ID of the section with the steps after the drill."""
 
 
 def page(
@@ -48,7 +49,18 @@ def page(
     findings: Iterable[TrackedFinding] = (),
     missed: Iterable[MissedScheduledRun] = (),
 ) -> str:
-    """Render the HTML page of one drill.
+    """Render the HTML page of one drill; see ``build_page``."""
+    return serialise_page(build_page(recorded, summary, standing, findings, missed))
+
+
+def build_page(
+    recorded: RecordedDrill,
+    summary: DrillSummary,
+    standing: str = "",
+    findings: Iterable[TrackedFinding] = (),
+    missed: Iterable[MissedScheduledRun] = (),
+) -> Element:
+    """Build the page of one drill.
 
     - ``standing``: its position among the site's drills, if known.
     - ``findings``: the site's open findings, and those that this drill closed.
@@ -134,7 +146,7 @@ def page(
     )
     table(body, "Guards before the drill", ("guard", "answer"), _guard_rows(recorded))
     table(body, "Assumptions", (), _assumption_rows(summary))
-    return serialise_page(root)
+    return root
 
 
 def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillSummary) -> None:
@@ -155,16 +167,10 @@ def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillS
         bar(body, gist.share, f"{gist.share:.0%} of the objective")
     if note := hold_note(recorded, gist.facts):
         paragraph(body, note, "faint")
-    if gist.to_do:
-        SubElement(body, "h2").text = "What to do"
-        bullet_list(body, gist.to_do)
-    fixes = dict.fromkeys(judgement.fix for judgement in summary.invariants)
-    rows = [
-        (for_pasting(fix), " ".join(assumptions_of(fix)), " ".join(undo_steps_of(fix)))
-        for fix in fixes
-        if kinds_of(fix)
-    ]
-    table(body, "Before you paste a command", ("command", "assumes", "undo"), rows)
+    if gist.to_do or gist.repairs:
+        section = SubElement(body, "section", id=TO_DO)
+        SubElement(section, "h2").text = "What to do"
+        add_steps(section, (*gist.to_do, *gist.repairs))
 
 
 def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -> Iterable[Row]:

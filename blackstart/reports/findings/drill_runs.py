@@ -122,6 +122,16 @@ def details_of_drill(summary: DrillSummary) -> FailureDetails:
     )
 
 
+def retest_details(summary: DrillSummary, directory: Path) -> FailureDetails:
+    """Return ``details_of_drill`` with the permissions without which a retest is refused."""
+    details = details_of_drill(summary)
+    begins = journal.first_entries([directory / journal.FILE_NAME])
+    waived = (pair for _, begin in begins for pair in begin.waived.items())
+    waivers = (word for pair in waived for word in ("--waive", "=".join(pair)))
+    own_machine = ["--allow-self"] * summary.strength.from_inside
+    return details.model_copy(update={"options": (*own_machine, *waivers, *details.options)})
+
+
 def run_of_drill(
     summary: DrillSummary, directory: Path, inventory: Inventory | None = None
 ) -> RecordedRun:
@@ -134,7 +144,7 @@ def run_of_drill(
         key = judgement.name, _target(summary, judgement)
         grouped.setdefault(key, []).append(judgement)
     plan = _plan_digest(summary, directory)
-    details = details_of_drill(summary).model_copy(update={"plan": plan})
+    details = retest_details(summary, directory).model_copy(update={"plan": plan})
     results = {key: _combine(summary, own, details) for key, own in grouped.items()}
     if inventory is not None:
         _fold_symptoms(results, _source(summary), inventory)

@@ -46,14 +46,6 @@ def describe_overdue_finding(item: TrackedFinding) -> str:
     return f"{item.name}: {item.owner or 'no owner'}, due {item.due}"
 
 
-def describe_closing(finding: TrackedFinding, close: str) -> str:
-    """Say how a finding of a user's test closes, given the command that closes it by hand."""
-    return (
-        f"a pass of {finding.custom_test} on the same target closes it; "
-        f"if that test was renamed or deleted: {close}"
-    )
-
-
 def truncate_lines(lines: Sequence[str]) -> tuple[str, ...]:
     """Return the first five lines, and a count of the rest."""
     return (*lines[:MOST], *[f"{len(lines) - MOST} more"] * (len(lines) > MOST))
@@ -114,8 +106,11 @@ def print_findings(
     if shown:
         console.print(_build_findings_table(shown, inventory, today))
     for finding in (finding for finding in shown if finding.custom_test):
-        closing = describe_closing(finding, blackstart_command(f"findings close {finding.id}"))
-        console.print(Text(f"{finding.id}: {closing}"), soft_wrap=True)
+        text = (
+            f"{finding.id}: a pass of {finding.custom_test} on the same target closes it; "
+            "if that test was renamed or deleted: "
+        ) + blackstart_command(f"findings close {finding.id}")
+        console.print(Text(text), soft_wrap=True)
 
 
 def print_missing_record(console: Console, site: str, drills: Path) -> None:

@@ -94,8 +94,8 @@ class FailureDetails(Record):
         vanished: Whether the check passes now, but possibly only because something is gone.
         known: What the owner knew of when an entry without an ``item`` accepted the finding.
         drill: The latest drill in which it failed, with that drill's ``fault`` and ``targets``.
-        options: The arguments that add its failed testinfra suites to that drill, and then those
-            that set the strength of its strongest failure.
+        options: The arguments that repeat that drill's permissions and failed testinfra suites, and
+            then those that set the strength of its strongest failure.
         services: The units and containers that its host lost in that drill.
         races: The boot races that the ``results`` are about.
         paths: The paths of the lost item and of its consequences.
@@ -176,6 +176,11 @@ class TrackedFinding(RecordWithFix):
         return is_unrepaired and self.severity is Severity.CRITICAL
 
     @property
+    def is_retested(self) -> bool:
+        """Whether a run that passed has closed it."""
+        return self.closed_by not in ("", OWNER, UNDECLARED)
+
+    @property
     def subject(self) -> str:
         """The name of what failed, such as ``nginx.service`` or ``ports/80/tcp``."""
         path = self.item.removeprefix(OFFLINE_PREFIX)
@@ -184,16 +189,22 @@ class TrackedFinding(RecordWithFix):
     @property
     def present_problem(self) -> str:
         """The problem in words that are true in the present state."""
-        report = f'the drill of {self.seen:%Y-%m-%d} reported "{self.problem}"'
-        if self.state is FindingState.REPAIRED:
-            return f"{self.subject} is repaired, and awaits its retest; {report}"
-        if self.state is not FindingState.RUNNING:
+        if not self.present_state:
             return self.problem
+        return f"{self.present_state}; the drill of {self.seen:%Y-%m-%d} reported: {self.problem}"
+
+    @property
+    def present_state(self) -> str:
+        """What has changed since the failure of an open finding; ``""`` if nothing has."""
+        if self.state is FindingState.REPAIRED:
+            return f"{self.subject} is repaired, and awaits its retest"
+        if self.state is not FindingState.RUNNING:
+            return ""
         doubt = "its cause is not known to be repaired"
         if self.details.retest_failed:
             doubt = "a retest has failed, so you must confirm its repair"
         when = f"on {self.checked:%Y-%m-%d at %H:%M} UTC" if self.checked else "when last read"
-        return f"{self.subject} worked {when}, but {doubt}; {report}"
+        return f"{self.subject} worked {when}, but {doubt}"
 
     @property
     def present_fix(self) -> str:

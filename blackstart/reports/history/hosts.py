@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from enum import StrEnum
 
 from blackstart.model.faults.table import kind_of
@@ -10,8 +11,10 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.without_ssh import optional_nodes
 from blackstart.reports.findings.tracked_finding import ON_TWINS
+from blackstart.reports.history.proofs import LAPSES, MAX_AGE, ProofState, ScenarioProof
 from blackstart.reports.history.record import DrillHistory, open_failures
 from blackstart.reports.history.verifications import HostVerifyResult, VerifyHistory
+lazy from blackstart.model.values.ages import format_age
 lazy from blackstart.reports.titles import drill_title
 
 WORST_FIRST = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
@@ -63,10 +66,13 @@ class HostTestHistory:
         return result.verdict if result else Verdict.UNPROVEN
 
 
-def hosts_of(
+def hosts_of(  # noqa: PLR0913 - one parameter per source of results
     inventory: Inventory,
     history: DrillHistory,
     verified: VerifyHistory,
+    now: datetime,
+    *,
+    proofs: Collection[ScenarioProof] = (),
     boots: Iterable[ObservedBoot] = (),
     with_losses: Collection[str] = (),
 ) -> tuple[HostTestHistory, ...]:
@@ -90,15 +96,23 @@ def hosts_of(
                 [*booted, *_twin_drill_results(name, history)]
             ),
             VerificationMethod.REBOOT: observed.get(name),
-            VerificationMethod.DRILL: _latest_failure_or_result(_drill_results(name, history)),
         }
-        host = HostTestHistory(
-            name, {method: result for method, result in results.items() if result is not None}
-        )
+        current = {method: _expire(result, now) for method, result in results.items() if result}
+        if drilled := _latest_failure_or_result(_drill_results(name, proofs)):
+            current[VerificationMethod.DRILL] = drilled
+        host = HostTestHistory(name, current)
         is_judged = host.verdict is not Verdict.UNPROVEN or VerificationMethod.DRILL in host.results
         if is_judged or name not in optional_nodes(inventory, None):
             hosts.append(host)
     return tuple(sorted(hosts, key=lambda host: WORST_FIRST.index(host.verdict)))
+
+
+def _expire(result: HostVerifyResult, now: datetime) -> HostVerifyResult:
+    """Return a pass as unproven if it is too old."""
+    if result.verdict is not Verdict.PASS or now - result.at <= MAX_AGE:
+        return result
+    reason = f"last passed {format_age(result.at, now)}"
+    return HostVerifyResult(verdict=Verdict.UNPROVEN, at=result.at, reason=reason)
 
 
 def _latest_failure_or_result(results: Iterable[HostVerifyResult]) -> HostVerifyResult | None:
@@ -121,20 +135,28 @@ def _twin_drill_results(host: str, history: DrillHistory) -> Iterator[HostVerify
             yield HostVerifyResult(verdict=Verdict.PASS, at=attempt.started, reason=reason)
 
 
-def _drill_results(host: str, history: DrillHistory) -> Iterator[HostVerifyResult]:
+def _drill_results(host: str, proofs: Iterable[ScenarioProof]) -> Iterator[HostVerifyResult]:
     """Yield the result of each scenario that really rebooted the host, or that failed on it."""
-    for line in history.lines:
+    for proof in proofs:
+        line = proof.line
         real = [it for it in line.attempts if host in it.hosts and not it.simulated]
         if not real or not (kind_of(line.fault).reboots or open_failures(real)):
+            continue
+        if proof.state is ProofState.RETESTED or (
+            proof.state in LAPSES and not kind_of(line.fault).reboots
+        ):
             continue
         attempt = (open_failures(real) or real)[-1]
         verdict, reason = attempt.verdict, attempt.qualified_reason
         if verdict is Verdict.PASS and host not in attempt.went_down:
             continue  # such as a power failure that the UPS bridged
-        if verdict is Verdict.PASS and line.flaky:
+        if verdict is Verdict.PASS and proof.state is ProofState.FLAKY:
             verdict, reason = Verdict.FAIL, "this drill passes only some of the time"
         title = drill_title(line.scenario, line.targets)
-        if verdict is Verdict.PASS:
+        if proof.state in LAPSES or (proof.is_expired and verdict is Verdict.PASS):
+            lapse = LAPSES.get(proof.state, LAPSES[ProofState.EXPIRED])
+            verdict, reason = Verdict.UNPROVEN, f"{title} {lapse}"
+        elif verdict is Verdict.PASS:
             reason = title + ", seen from inside" * attempt.strength.from_inside
         else:
             reason = f"{title}: {reason}"

@@ -5,10 +5,11 @@ import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
-from blackstart.model.repairs.display import fix_fields
+from blackstart.model.repairs.display import Step
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ClusterStatus, ObservedBoot
@@ -22,19 +23,17 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import explain_verdict
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.strengths import describe_settings
+from blackstart.reports.findings import card as finding_card
 from blackstart.reports.findings.table import urgent_first
-from blackstart.reports.findings.tracked_finding import (
-    ON_TWINS,
-    VERIFY,
-    FindingState,
-    TrackedFinding,
-)
+from blackstart.reports.findings.tracked_finding import ON_TWINS
 from blackstart.reports.history import page_style
+from blackstart.reports.history.answers import answer_reboots, describe_proof
 from blackstart.reports.history.hosts import WORST_FIRST, HostTestHistory, VerificationMethod
+from blackstart.reports.history.links import INDEX, page_url
+from blackstart.reports.history.proofs import LAPSES, ProofState, ScenarioProof
 from blackstart.reports.history.record import DrillHistoryEntry, ScenarioHistory
 from blackstart.reports.history.services import service_rows
-from blackstart.reports.history.status import StoredSiteStatus
+from blackstart.reports.history.status import MAX_NAMES, StoredSiteStatus
 from blackstart.reports.history.table import (
     FLAKY,
     forecast_accuracy,
@@ -44,19 +43,23 @@ from blackstart.reports.history.table import (
     undrilled_faults,
 )
 from blackstart.reports.history.verifications import VerifyRunRecord
-from blackstart.reports.reasons import shorten_reason, without_log_metadata
+from blackstart.reports.reasons import shorten_reason
 from blackstart.reports.survival import page as survival_page
 from blackstart.reports.survival.collect import survival_of_site
 from blackstart.reports.survival.model import ServiceSurvivalTable
 from blackstart.reports.titles import drill_title, operation_title
-from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.invocation import blackstart_command, inventory_file
 from blackstart.ui.web import (
+    TableLinkCell,
+    add_steps,
     bar,
     bullet_list,
     collapsed,
     format_minute,
+    navigation,
     new_page,
     paragraph,
+    relative_url,
     serialise_page,
     table,
 )
@@ -64,6 +67,8 @@ from blackstart.ui.web import (
 STRIP_LENGTH = 30
 MAX_FINDINGS = 8
 """The number of findings that are shown unfolded."""
+BRIEF = 220
+"""The maximum length of a reason on the first screen."""
 NONE = "none"
 """The ``data-verdict`` of something that has no result."""
 STATES: Mapping[tuple[VerificationMethod | None, Verdict], str] = {
@@ -117,33 +122,50 @@ setInterval(markStale, 10000);
 """
 
 
-def page(sites: Sequence[StoredSiteStatus], now: datetime) -> str:
-    """Render the page, with the site in the worst state first."""
+def page(sites: Sequence[StoredSiteStatus], now: datetime, folder: Path | None = None) -> str:
+    """Render the page, with the site in the worst state first.
+
+    If it is for a file in ``folder``, it links to the reports.
+    """
     ordered = sorted(sites, key=lambda site: WORST_FIRST.index(site.headline.verdict))
     names = ", ".join(site.inventory.site for site in ordered)
     title = f"{ordered[0].headline.word}: {names} - blackstart"
-    root, body = new_page(title, timeline.STYLE + page_style.STYLE + survival_page.STYLE)
+    style = timeline.STYLE + finding_card.STYLE + page_style.STYLE + survival_page.STYLE
+    root, body = new_page(title, style)
     for site in ordered:
         section = _add_element(body, "section", "site")
         if site.stale_after is not None:
             section.set("data-stale-after", site.stale_after.isoformat(timespec="seconds"))
+        report = _find_report(site, folder)
         _add_banner(section, site, now)
+        _add_answers(section, site, report)
         tiles = _add_element(section, "div", "tiles")
         for host in site.hosts:
             _add_host_tile(tiles, host, site.decision.unseen if site.decision else ())
-        _add_findings_section(section, site)
+        _add_findings_section(section, site, report)
         _add_clusters_section(section, site)
         survival = ServiceSurvivalTable(site=site.inventory.site)
         if site.history.lines:
             survival = survival_of_site(site.inventory, site.drills, site.today)
         _add_services_section(section, site, survival)
         survival_page.add_survival(section, survival)
-        _add_history_section(section, site)
+        _add_history_section(section, site, report)
         _add_appendix(section, site)
     paragraph(SubElement(body, "footer"), LEGEND, "faint")
     if any(site.stale_after for site in sites):
         add_staleness_script(root, body)
     return serialise_page(root)
+
+
+def _find_report(site: StoredSiteStatus, folder: Path | None) -> str:
+    """Return the address of the folder of a site's report, or ``""``.
+
+    A page outside the site's directory is probably served without the report.
+    """
+    reports = site.drills.resolve().parent
+    if folder is None or not folder.resolve().is_relative_to(reports.parent):
+        return ""
+    return relative_url(reports / "html", folder) if (reports / "html" / INDEX).exists() else ""
 
 
 def _add_element(
@@ -164,11 +186,11 @@ def _add_banner(parent: Element, site: StoredSiteStatus, now: datetime) -> None:
     word = _add_element(SubElement(banner, "h1"), "span", headline.verdict.value, headline.word)
     word.tail = f" {headline.text}"
     if headline.detail:
-        paragraph(banner, shorten_reason(headline.detail))
+        paragraph(banner, shorten_reason(headline.detail, BRIEF))
     if any(it.open_faults and not it.simulated for ln in site.history.lines for it in ln.attempts):
-        _add_command_hint(banner, "Revert it: ", "recover", site)
+        _add_command_hint(banner, "Revert it", "recover", site)
     elif not site.verified.runs and _lacks_host_results(site):
-        _add_command_hint(banner, "Check the hosts: ", "verify", site)
+        _add_command_hint(banner, "Check the hosts", "verify", site)
 
 
 def _lacks_host_results(site: StoredSiteStatus) -> bool:
@@ -178,8 +200,48 @@ def _lacks_host_results(site: StoredSiteStatus) -> bool:
 
 
 def _add_command_hint(parent: Element, label: str, words: str, site: StoredSiteStatus) -> None:
-    command = blackstart_command(words, inventory=site.inventory_file)
-    _add_element(_add_element(parent, "p", text=label), "code", text=command)
+    command = blackstart_command(words, inventory=site.inventory_file or inventory_file())
+    add_steps(parent, [Step(label, command=command)])
+
+
+def _add_answers(parent: Element, site: StoredSiteStatus, report: str) -> None:
+    """Say whether a reboot is safe, when the drills last passed, and what is open."""
+    answers, name = _add_element(parent, "dl", "card answers"), site.inventory.site
+    findings = site.book.open_findings
+    active = sum(not finding.acceptance_reason(site.inventory, site.today) for finding in findings)
+    proofs = sorted(site.proofs, key=lambda proof: WORST_FIRST.index(proof.verdict))
+    reboots = [
+        (
+            answer.verdict,
+            f"{answer.word} for {answer.nodes}",
+            shorten_reason(answer.reason, BRIEF // 2),
+        )
+        for answer in answer_reboots(site)
+    ]
+    drills = [
+        (
+            proof.verdict,
+            drill_title(proof.line.scenario, proof.line.targets),
+            describe_proof(proof, site.now),
+        )
+        for proof in proofs
+    ]
+    problems = [(problem.verdict, problem.text, "") for problem in site.other_problems]
+    if active:
+        verdict = Verdict.FAIL if site.blockers else Verdict.UNPROVEN
+        problems.insert(0, (verdict, count(active, "finding"), ""))
+    for label, rows in (("Reboot", reboots), ("Drills", drills), ("Open", problems)):
+        _add_element(answers, "dt", text=label)
+        cell = _add_element(answers, "dd", label.lower())
+        for verdict, state, text in rows[:MAX_NAMES]:
+            line = _add_element(cell, "p", verdict=verdict)
+            _add_element(line, "b", "state", state).tail = text and f": {text}"
+        if len(rows) > MAX_NAMES or not rows:
+            paragraph(cell, f"and {len(rows) - MAX_NAMES} more" if rows else "none", "faint")
+    links = [TableLinkCell("Findings", f"#findings-{name}")] * bool(findings)
+    links.append(TableLinkCell("History", f"#history-{name}"))
+    links += [TableLinkCell(f"Report of {name}", f"{report}/{INDEX}")] * bool(report)
+    parent.append(navigation(links))
 
 
 def _add_host_tile(parent: Element, host: HostTestHistory, unproven: Sequence[Finding]) -> None:
@@ -192,7 +254,9 @@ def _add_host_tile(parent: Element, host: HostTestHistory, unproven: Sequence[Fi
         state = "Not safe in a power cut"
     _add_element(tile, "p", "state", state)
     reason = decisive.reason if decisive else ""
-    paragraph(tile, shorten_reason(reason) or LIMITS.get(host.deciding_test_method, ""), "faint")
+    paragraph(
+        tile, shorten_reason(reason, BRIEF) or LIMITS.get(host.deciding_test_method, ""), "faint"
+    )
     methods = _add_element(tile, "dl", "methods")
     for method in VerificationMethod:
         found = host.results.get(method)
@@ -255,21 +319,23 @@ def _add_services_section(
                 row.set("title", format_minute(it.at))
 
 
-def _add_history_section(parent: Element, site: StoredSiteStatus) -> None:
+def _add_history_section(parent: Element, site: StoredSiteStatus, report: str) -> None:
     """Add a row for ``verify`` and for each scenario, the worst first."""
-    _add_element(parent, "h2", text="History")
+    _add_element(parent, "h2", text="History").set("id", f"history-{site.inventory.site}")
     rows = _add_element(parent, "div", "card rows")
     if site.verified.runs:
         _add_verify_row(rows, site.verified.runs)
     for host in dict.fromkeys(it.host for it in site.book.boots):
         _add_reboot_row(rows, [it for it in site.book.boots if it.host == host])
+    proofs = {_key_of(proof.line): proof for proof in site.proofs}
     for line in site.history.lines:
-        _add_drill_row(rows, site, line)
+        if proof := proofs.get(_key_of(line)):
+            _add_drill_row(rows, site, line, proof, report)
     for line in site.history.twins:
-        _add_drill_row(rows, site, line, twin=True)
+        _add_drill_row(rows, site, line, None, "")
     rows[:] = sorted(rows, key=lambda row: WORST_FIRST.index(Verdict(row.attrib["data-verdict"])))
     if not site.history.lines:
-        label = f"No {'real ' * bool(site.history.twins)}drills yet. Plan the first one: "
+        label = f"No {'real ' * bool(site.history.twins)}drills yet. Plan the first one"
         _add_command_hint(rows, label, "drill --plan", site)
     for run in site.history.missed:
         row = _add_element(rows, "p", verdict=Verdict.UNPROVEN)
@@ -279,6 +345,10 @@ def _add_history_section(parent: Element, site: StoredSiteStatus) -> None:
     for error in (*site.errors, *site.history.unreadable):
         row = _add_element(rows, "p", verdict=Verdict.UNPROVEN)
         _add_element(row, "span", "tag", "UNREADABLE").tail = f" {error}"
+
+
+def _key_of(line: ScenarioHistory) -> tuple[str, ...]:
+    return line.scenario, line.fault, *line.targets
 
 
 def _add_history_row(
@@ -336,8 +406,13 @@ def _add_reboot_row(parent: Element, boots: Sequence[ObservedBoot]) -> None:
 
 
 def _add_drill_row(
-    parent: Element, site: StoredSiteStatus, line: ScenarioHistory, *, twin: bool = False
+    parent: Element,
+    site: StoredSiteStatus,
+    line: ScenarioHistory,
+    proof: ScenarioProof | None,
+    report: str,
 ) -> None:
+    """Add a scenario's row. One on twins has no ``proof``."""
     last = line.reported_drill
     title = drill_title(line.scenario, line.targets) + " (simulated)" * last.simulated
     subtitle = "; ".join(filter(None, (format_minute(last.started), last.strength.describe())))
@@ -349,15 +424,23 @@ def _add_drill_row(
             if line.last_passed_at
             else "; never passed"
         )
-    row = _add_history_row(
-        parent, line.verdict, latest_result_word(line), title + ON_TWINS * twin, subtitle
-    )
+    if proof is None:
+        row = _add_history_row(
+            parent, line.verdict, latest_result_word(line), title + ON_TWINS, subtitle
+        )
+    else:
+        word = "not run" if last.not_run and proof.state is ProofState.UNPROVEN else proof.state
+        row = _add_history_row(parent, proof.verdict, word, title, subtitle)
+    if report:
+        SubElement(row[0], "a", href=f"{report}/{page_url(last.drill)}").text = "Full results"
     row[0].set("title", line.scenario)
     _add_verdict_strip(row, [(it.verdict, _attempt_tooltip(it)) for it in line.attempts])
-    if twin:
+    if proof is None:
         paragraph(SubElement(row, "div"), TWIN_LIMITS, "faint")
     else:
         _add_recovery_time(SubElement(row, "div"), last)
+    if proof is not None and proof.state in LAPSES:
+        paragraph(row, f"This drill {LAPSES[proof.state]}.", "unproven")
     for note in _drill_row_notes(site, line):
         paragraph(row, shorten_reason(note))
 
@@ -409,70 +492,36 @@ def _root_cause_of(site: StoredSiteStatus, attempt: DrillHistoryEntry) -> str:
     return attempt.reason if is_amended else explain_verdict(recorded, summary)
 
 
-def _add_findings_section(parent: Element, site: StoredSiteStatus) -> None:
+def _add_findings_section(parent: Element, site: StoredSiteStatus, report: str) -> None:
     """Add the open findings; accepted ones and the tail of a long list are folded."""
     findings = urgent_first(site.book.open_findings, site.inventory, site.today)
     if not findings:
         return
     active = [it for it in findings if not it.acceptance_reason(site.inventory, site.today)]
     rest, accepted = active[MAX_FINDINGS:], findings[len(active) :]
-    _add_element(parent, "h2", text=f"Open findings ({len(active)})")
+    heading = _add_element(parent, "h2", text=f"Open findings ({len(active)})")
+    heading.set("id", f"findings-{site.inventory.site}")
+    drills = {attempt.drill for line in site.history.lines for attempt in line.attempts}
+    cards = finding_card.FindingCards(
+        site.today,
+        site.inventory,
+        site.inventory_file or inventory_file(),
+        site.drills.absolute(),
+        lambda drill: f"{report}/{page_url(drill)}" if report and drill in drills else "",
+    )
     for label, group in (
         ("", active[:MAX_FINDINGS]),
         (f"{len(rest)} more", rest),
         (f"{len(accepted)} accepted in the inventory", accepted),
     ):
         if group:
-            rows = _add_element(collapsed(parent, label) if label else parent, "div", "card rows")
-            for item in group:
-                _add_finding_row(rows, site, item)
-
-
-def _add_finding_row(parent: Element, site: StoredSiteStatus, item: TrackedFinding) -> None:
-    accepted = item.acceptance_reason(site.inventory, site.today)
-    colour = Verdict.FAIL if item.blocks else Verdict.UNPROVEN
-    row = _add_element(parent, "div", "finding", verdict=NONE if accepted else colour)
-    heading = SubElement(row, "h3")
-    is_repaired = item.state is FindingState.REPAIRED
-    word = item.state if is_repaired else item.severity
-    _add_element(heading, "span", "tag", word.upper()).tail = " "
-    if item.is_of_twins:
-        _add_element(heading, "span", "tag", "TWIN", Verdict.UNPROVEN).tail = " "
-    if item.is_overdue(site.inventory, site.today):
-        _add_element(heading, "span", "tag", "OVERDUE", Verdict.FAIL).tail = " "
-    problem = without_log_metadata(item.present_problem)
-    names_target = problem.startswith(f"{item.target} ")
-    target = _add_element(heading, "b", text=item.target)
-    target.tail = problem.removeprefix(item.target) if names_target else f": {problem}"
-    if fix := item.present_fix or site.verified.fixes.get(item.claim, {}).get(item.target):
-        suggestion, *details = fix_fields(fix, detailed=True)
-        _add_element(row, "code", *suggestion)
-        for label, text in details:
-            paragraph(row, f"{label.capitalize()}: {text}", "faint")
-    if item.source == VERIFY:
-        origin = f"found by verify on {item.since:%Y-%m-%d}"
-    else:
-        origin = f"found on {item.since:%Y-%m-%d}"
-        scenario = item.source.removesuffix(ON_TWINS)
-        title = drill_title(scenario, ()) + ON_TWINS * item.is_of_twins
-        if settings := describe_settings(item):
-            title += f", with {settings}"
-        evidence = drill_directory(site.drills, item.found_by)
-        action = "Repeat" if is_repaired else "Fix the cause and repeat"
-        paragraph(row, f"{action} the drill: {title}. Evidence: {evidence}")
-    keys = {it.key for it in item.results}
-    for note in dict.fromkeys(note for it in site.blockers if it.key in keys for note in it.notes):
-        paragraph(row, note.split("; ", 1)[-1], "faint")  # without the age, which would go stale
-    facts = (
-        accepted,
-        item.claim,
-        origin,
-        f"last read {format_minute(item.checked)}" if item.checked else "",
-        item.owner and f"owner {item.owner}",
-        f"due {item.due}" if item.due else "",
-        f"id {item.id}",
-    )
-    paragraph(row, " · ".join(filter(None, facts)), "faint")
+            holder = collapsed(parent, label) if label else parent
+            for finding in group:
+                cards.add(
+                    holder,
+                    finding,
+                    site.verified.fixes.get(finding.claim, {}).get(finding.target, ""),
+                )
 
 
 def _add_appendix(parent: Element, site: StoredSiteStatus) -> None:

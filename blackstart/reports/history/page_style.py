@@ -15,7 +15,7 @@ body { max-width: 68rem }
 .banner h1 { margin: 0; font-size: 1.625rem }
 .banner h1 span { color: inherit; background: none; border: 2px solid; vertical-align: .15em }
 .banner p { margin: .5rem 0 0 }
-.banner code { background: #0002; color: inherit }
+.banner code { background: #0002 } .banner :is(code, .step > b) { color: inherit }
 .card { background: var(--paper); border: 1px solid var(--line); border-radius: .75rem }
 .tiles { display: grid; gap: .75rem; margin-top: .75rem;
   grid-template-columns: repeat(auto-fit, minmax(min(100%, 16rem), 1fr)) }
@@ -33,11 +33,12 @@ body { max-width: 68rem }
 .methods [data-verdict=none] { background: none; border: 1px dashed var(--line) }
 .methods .decides { border-color: var(--state) }
 .methods dt { color: var(--ink); font-weight: 600; font-size: .8125rem }
-.methods dd { margin: 0 } .methods dd:first-of-type { color: var(--state); white-space: nowrap }
+.methods dd { margin: 0 } .methods dd:first-of-type { color: var(--state) }
 .rows > * { padding: .75rem 1rem; margin: 0 } .rows > * + * { border-top: 1px solid var(--line) }
 .rows h3 { margin: 0; font-size: .9375rem } .rows p { margin: .125rem 0 0 }
 .run { display: grid; gap: .375rem 1.5rem; align-items: center;
   grid-template-columns: minmax(0, 6fr) minmax(0, 6fr) minmax(0, 5fr) }
+.run a { font-size: .875rem }
 .run > p { grid-column: 1 / -1; font-size: .875rem }
 .run svg.bar { max-width: none; height: .375rem; margin-bottom: 0 }
 .run .took { font-size: .875rem; color: var(--faint) }
@@ -46,13 +47,10 @@ body { max-width: 68rem }
 .strip span { flex: 1; height: 70%; border-radius: 3px; background: var(--band) }
 .strip [data-verdict] { background: var(--solid) }
 .strip [data-verdict=fail] { height: 100% } .strip [data-verdict=unproven] { height: 40% }
-.tag { font-size: .6875rem; font-weight: 700; letter-spacing: .03em; white-space: nowrap;
-  color: var(--state); border: 1px solid; border-radius: 1em; padding: .1em .55em;
-  margin-right: .25em; vertical-align: .1em }
-.finding p { font-size: .875rem } .finding h3 { font-weight: 500 }
-.finding code { display: block; margin: .375rem 0; padding: .4rem .6rem }
-.finding code::before { content: "Fix: "; font-family: system-ui, sans-serif; font-weight: 600 }
-.finding code.inspect::before { content: "Inspect: " }
+[data-verdict] > .tag, .run .tag { color: var(--state); margin-right: .25em }
+.answers { display: grid; grid-template-columns: 3.75rem minmax(0, 1fr); gap: .375rem .5rem;
+  margin: .75rem 0 .5rem; padding: .75rem 1rem; font-size: .9375rem }
+.answers dt { color: var(--faint) } .answers dd, .answers p { margin: 0 }
 .services { display: grid; gap: .625rem 1rem; padding: .875rem 1rem; margin-top: .5rem;
   grid-template-columns: repeat(auto-fill, minmax(min(100%, 19rem), 1fr)) }
 .service p { margin: 0 }

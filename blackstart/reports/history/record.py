@@ -170,7 +170,7 @@ class DrillHistoryEntry(Record):
     - ``measure``: what ``recovery_s`` covers; times of different measures are not comparable.
     - ``services``: the outage of each compared service, by host.
     - ``strength``: the values of the fault's parameters.
-    - ``refused``: whether a guard refused it, so that nothing was changed.
+    - ``refused``: whether a guard refused it, so that nothing was changed; ``refusals`` say why.
     - ``inventory_budget_s``: the shorter budget from the inventory that applied instead, if any.
     - ``alert_s``: the seconds until the owner's monitoring raised an alert, if it did.
     - ``not_run``: whether its test ended before any fault.
@@ -197,6 +197,7 @@ class DrillHistoryEntry(Record):
         default=FaultStrength(), exclude_if=lambda strength: not strength.qualifies_result
     )
     refused: bool = Field(default=False, exclude_if=lambda refused: not refused)
+    refusals: tuple[str, ...] = Field(default=(), exclude_if=not_)
     alert_s: float | None = Field(default=None, exclude_if=lambda value: value is None)
     inventory_budget_s: float | None = Field(default=None, exclude_if=lambda value: value is None)
     not_run: bool = Field(default=False, exclude_if=not_)
@@ -485,6 +486,7 @@ def _attempt_from_summary(summary: DrillSummary, directory: Path) -> DrillHistor
         services=summary.services,
         strength=summary.strength,
         refused=bool(summary.refused),
+        refusals=summary.refused,
         alert_s=summary.alerting.fired_s,
         inventory_budget_s=budget.seconds if budget.key else None,
         not_run=bool(summary.not_run),

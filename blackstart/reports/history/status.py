@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from functools import cached_property
 from pathlib import Path
 
@@ -15,7 +15,7 @@ from blackstart.model.results.finding import (
     FindingOrigin,
     GoNoGoDecision,
 )
-from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.store import FindingStore
@@ -26,6 +26,13 @@ from blackstart.reports.history.hosts import (
     VerificationMethod,
     hosts_of,
 )
+from blackstart.reports.history.proofs import (
+    LAPSES,
+    ProofState,
+    ScenarioProof,
+    proof_expiry,
+    state_of_drills,
+)
 from blackstart.reports.history.record import (
     DrillHistory,
     DrillHistoryEntry,
@@ -33,6 +40,7 @@ from blackstart.reports.history.record import (
     open_failures,
 )
 from blackstart.reports.history.verifications import VerifyHistory, describe_problem
+lazy from blackstart.model.values.ages import format_age
 lazy from blackstart.model.values.text import count, join_with_and
 lazy from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 lazy from blackstart.reports.titles import drill_title
@@ -73,6 +81,8 @@ class StoredSiteStatus:
         stale_after: When the watch's next run counts as missed.
         last: The latest run of ``verify``, which has the clusters.
         watch_due: When the watch runs next.
+        page_file: Where the status page is published, if that file exists.
+        intervals: The interval of each schedule, by the drills of its latest run.
     """
 
     inventory: Inventory
@@ -81,7 +91,7 @@ class StoredSiteStatus:
     verified: VerifyHistory
     errors: Sequence[str]
     drills: Path
-    today: date
+    now: datetime
     power_problem: str = ""
     inventory_file: str | None = None
     notices: Sequence[StatusHeadline] = ()
@@ -91,38 +101,77 @@ class StoredSiteStatus:
     stale_after: datetime | None = None
     last: VerifyResult | None = None
     watch_due: datetime | None = None
+    page_file: Path | None = None
+    intervals: Mapping[str, timedelta] = field(default_factory=dict)
+
+    @property
+    def today(self) -> date:
+        """The day on which acceptances and due dates are judged."""
+        return self.now.date()
 
     @cached_property
-    def standing(self) -> DrillHistory:
-        """The history without the failed drills whose findings no longer block."""
+    def proofs(self) -> tuple[ScenarioProof, ...]:
+        """What each scenario proves today, the newest first. Every view shows this.
 
-        def unsettled(
-            lines: Sequence[ScenarioHistory], suffix: str = ""
-        ) -> Iterator[ScenarioHistory]:
-            for line in lines:
-                failures, source = open_failures(line.attempts), line.scenario + suffix
-                if not failures or any(
-                    self._still_blocks(failure.drill_with_cause, source) for failure in failures
-                ):
-                    yield line
-                elif line.newest_decided_drill.verdict is PASS:
-                    others = tuple(item for item in line.attempts if item.verdict is not FAIL)
-                    yield line.model_copy(update={"attempts": others})
+        A scenario whose targets have left the inventory counts only while its failure blocks.
+        """
+        known = {self.inventory.site, *self.inventory.nodes, *self.inventory.guests}
+        lines = sorted(self.history.lines, key=lambda line: line.newest_drill.started, reverse=True)
+        return tuple(
+            proof
+            for proof in map(self._prove, lines)
+            if proof.state not in LAPSES or not proof.line.targets or known & {*proof.line.targets}
+        )
 
-        past = self.history
-        lines, twins = tuple(unsettled(past.lines)), tuple(unsettled(past.twins, ON_TWINS))
-        return past.model_copy(update={"lines": lines, "twins": twins})
+    def _prove(self, line: ScenarioHistory) -> ScenarioProof:
+        expires = proof_expiry(line, self.intervals)
+        if standing := self._without_settled_failures(line):
+            is_expired = expires is not None and expires < self.now
+            state = state_of_drills(standing, is_expired=is_expired)
+            return ScenarioProof(standing, state, expires, is_expired)
+        causes = self._findings_of(line.deciding_drill.drill_with_cause, line.scenario)
+        if any(finding.blocks for finding in causes):
+            return ScenarioProof(line, ProofState.ACCEPTED, expires)
+        if any(finding.state is FindingState.REPAIRED for finding in causes):
+            return ScenarioProof(line, ProofState.REPAIRED, expires)
+        if causes and all(finding.is_retested for finding in causes if finding.closed):
+            return ScenarioProof(line, ProofState.RETESTED, None)
+        return ScenarioProof(line, ProofState.CLOSED, expires)
+
+    @cached_property
+    def _standing(self) -> DrillHistory:
+        """The history without the twins' failures whose findings no longer block."""
+        twins = (self._without_settled_failures(line, ON_TWINS) for line in self.history.twins)
+        return self.history.model_copy(update={"twins": tuple(filter(None, twins))})
+
+    def _without_settled_failures(
+        self, line: ScenarioHistory, suffix: str = ""
+    ) -> ScenarioHistory | None:
+        """Drop a scenario's failures once none blocks; ``None`` if no pass has followed them."""
+        failures, source = open_failures(line.attempts), line.scenario + suffix
+        if not failures or any(
+            self._still_blocks(failure.drill_with_cause, source) for failure in failures
+        ):
+            return line
+        if line.newest_decided_drill.verdict is not PASS:
+            return None
+        others = tuple(attempt for attempt in line.attempts if attempt.verdict is not FAIL)
+        return line.model_copy(update={"attempts": others})
+
+    def _findings_of(self, drill: str, source: str) -> tuple[TrackedFinding, ...]:
+        """Return a drill's findings. Earlier formats name only a finding's first and last drill."""
+        return self.book.findings_of(drill) or tuple(
+            finding for finding in self.book.findings if finding.source == source
+        )
 
     def _still_blocks(self, drill: str, source: str) -> bool:
         """Return whether a failed drill has a blocking finding, or none that could be settled."""
-        findings = self.book.findings_of(drill)
         failed_later = {boot.host for boot in self.book.boots if boot.drill == drill}
-        if failed_later and not findings:
+        if failed_later and not self.book.findings_of(drill):
             return any(
                 own.check == CAME_BACK and own.target in failed_later for own in self.blockers
             )
-        # Earlier formats name only the first and the last drill of a finding.
-        findings = findings or tuple(own for own in self.book.findings if own.source == source)
+        findings = self._findings_of(drill, source)
         return not findings or any(finding in self._blocking for finding in findings)
 
     @cached_property
@@ -142,7 +191,15 @@ class StoredSiteStatus:
     def hosts(self) -> tuple[HostTestHistory, ...]:
         """The site's hosts, the worst first."""
         lost = {it.target for it in self.blockers if it.check == CAME_BACK}
-        return hosts_of(self.inventory, self.standing, self.verified, self.book.boots, lost)
+        return hosts_of(
+            self.inventory,
+            self._standing,
+            self.verified,
+            self.now,
+            proofs=self.proofs,
+            boots=self.book.boots,
+            with_losses=lost,
+        )
 
     @cached_property
     def problems(self) -> tuple[StatusHeadline, ...]:
@@ -151,7 +208,7 @@ class StoredSiteStatus:
             *self._open_fault_headlines(),
             *self._outage_headlines(),
             *self._failed_verify_headlines(),
-            *self._failed_drill_headlines(),
+            *filter(None, map(self._headline_of, self.proofs)),
             *self._failed_twin_drill_headlines(),
             *self._finding_headlines(),
             *self._power_forecast_headlines(),
@@ -168,7 +225,8 @@ class StoredSiteStatus:
         That summary claims no more than the least thoroughly tested host justifies.
         """
         if self.history.running:
-            return StatusHeadline(UNPROVEN, "RUNNING", "A drill is running", self.history.running)
+            verdict = worst([UNPROVEN, *(problem.verdict for problem in self.problems)])
+            return StatusHeadline(verdict, "RUNNING", "A drill is running", self.history.running)
         if self.problems:
             return self.problems[0]
         methods = [host.deciding_test_method for host in self.hosts]
@@ -200,6 +258,11 @@ class StoredSiteStatus:
         ):
             detail += f" {count(warnings, 'warning is', 'warnings are')} open."
         return StatusHeadline(verdict, word, text, detail.strip())
+
+    @property
+    def other_problems(self) -> tuple[StatusHeadline, ...]:
+        """The problems that the headline does not state."""
+        return self.problems if self.history.running else self.problems[1:]
 
     def _open_fault_headlines(self) -> Iterator[StatusHeadline]:
         for line in self.history.lines:
@@ -240,32 +303,29 @@ class StoredSiteStatus:
             reason = describe_problem(others[0])
             yield StatusHeadline(FAIL, "NO-GO", "The site is not ready for maintenance", reason)
 
-    def _failed_drill_headlines(self) -> Iterator[StatusHeadline]:
-        for line in sorted(
-            self.standing.lines, key=lambda it: it.newest_drill.started, reverse=True
-        ):
-            title = drill_title(line.scenario, line.targets)
-            title += " (simulated)" * line.newest_drill.simulated
-            if line.deciding_drill.verdict is FAIL:
-                yield StatusHeadline(
-                    FAIL,
-                    "FAIL",
-                    f"{title} failed",
-                    self._present_reason(line.deciding_drill),
-                    of_drills=True,
-                )
-            elif line.verdict is FAIL:
-                how = "is flaky" if line.flaky else "recovered more slowly than usual"
-                yield StatusHeadline(FAIL, "FAIL", f"{title} {how}", of_drills=True)
-            elif line.verdict is UNPROVEN:
-                text = f"{title} has no result"
-                reason = line.newest_drill.reason
-                if line.newest_drill.refused:
-                    text = f"{title}: the latest run was refused"
-                    reason = reason.removeprefix("refused, ")
-                elif line.last_passed_at:
-                    text = f"{title}: the latest run was unproven"
-                yield StatusHeadline(UNPROVEN, "UNPROVEN", text, reason, of_drills=True)
+    def _headline_of(self, proof: ScenarioProof) -> StatusHeadline | None:
+        """Return a scenario's problem, if it has one."""
+        line, newest = proof.line, proof.line.newest_drill
+        word, detail = proof.verdict.upper(), ""
+        match proof.state:
+            case ProofState.PASSED | ProofState.RETESTED:
+                return None
+            case ProofState.FAILED:
+                text, detail = " failed", self._present_reason(line.deciding_drill)
+            case ProofState.FLAKY:
+                text = " is flaky"
+            case ProofState.SLOWER:
+                word, text = "SLOWER", " passed, but recovered more slowly than usual"
+            case ProofState.UNPROVEN:
+                text, detail = " has no result", "; ".join(newest.refusals) or newest.reason
+                if newest.refused or line.last_passed_at:
+                    text = f": the latest run was {'refused' if newest.refused else 'unproven'}"
+            case _:
+                text, drill = f" {LAPSES[proof.state]}", line.deciding_drill
+                result = "passed" if drill.verdict is PASS else "failed"
+                detail = f"It {result} {format_age(drill.started, self.now)}. Run the drill again."
+        title = drill_title(line.scenario, line.targets) + " (simulated)" * newest.simulated
+        return StatusHeadline(proof.verdict, word, title + text, detail, of_drills=True)
 
     def _present_reason(self, failure: DrillHistoryEntry) -> str:
         """Return why a drill failed or, once that has changed, what still blocks."""
@@ -277,15 +337,13 @@ class StoredSiteStatus:
 
     def _failed_twin_drill_headlines(self) -> Iterator[StatusHeadline]:
         for line in sorted(
-            self.standing.failed_twins, key=lambda it: it.newest_drill.started, reverse=True
+            self._standing.failed_twins, key=lambda it: it.newest_drill.started, reverse=True
         ):
             text = f"{drill_title(line.scenario, line.targets)} failed{ON_TWINS}"
             yield StatusHeadline(FAIL, "FAIL", text, line.deciding_drill.qualified_reason)
 
     def _finding_headlines(self) -> Iterator[StatusHeadline]:
-        failing = {
-            line.scenario for line in self.history.lines if line.deciding_drill.verdict is FAIL
-        }
+        failing = {proof.line.scenario for proof in self.proofs if proof.state is ProofState.FAILED}
         failing |= {line.scenario + ON_TWINS for line in self.history.failed_twins}
         urgent = self._blocking
         for word, state, found in (

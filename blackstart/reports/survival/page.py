@@ -95,11 +95,12 @@ def add_survival(
     paragraph(parent, LEGEND, "faint")
 
 
-def add_link(parent: Element, survival: ServiceSurvivalTable) -> None:
+def add_link(parent: Element, survival: ServiceSurvivalTable, *, with_site: bool) -> None:
     """Add a line that summarises the table and links to it."""
     if not survival.is_empty:
         link = SubElement(SubElement(parent, "p"), "a", href=f"#survival-{survival.site}")
-        link.text, link.tail = TITLE, f" {_summarise(combine_rows(survival.rows))}"
+        link.text = f"{survival.site}: " * with_site + TITLE
+        link.tail = f" {_summarise(combine_rows(survival.rows))}"
 
 
 def _summarise(rows: Sequence[ServiceSurvivalRow]) -> str:

@@ -84,11 +84,14 @@ class DrillRun:
             print_overdue_findings(self.inventory, self.drills)
         if self.kind is SiteKind.REAL:  # first, because the report may take minutes
             publish.publish_results(self.inventory, self.drills)
+        is_first_report = not (self.reports / "html").exists()
         if self.kind is SiteKind.REAL and with_allure:
             options = f"--results={self.reports / ALLURE_RESULTS}", f"--drills={self.drills}"
             self.run_command(module_command("blackstart", "report", *options, "--after-drill"))
         else:
             self._write_report_without_allure()
+        if self.kind is SiteKind.REAL and is_first_report:  # the status page can now link to it
+            publish.publish_page(self.inventory, self.drills)
         log = self.reports / DRILL_LOG
         is_fresh = log.is_file() and log.stat().st_mtime >= int(self._started_at)
         if is_fresh and not self._has_passed():

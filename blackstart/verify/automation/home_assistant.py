@@ -1,14 +1,12 @@
 """Build the MQTT messages that present a site as a Home Assistant device."""
 
 from collections.abc import Iterator, Mapping
-from datetime import UTC, date, datetime
 from typing import Any
 
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
-from blackstart.reports.history.record import DrillHistory
+from blackstart.reports.history.proofs import ProofState
+from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.runtime.redaction import without_log_lines
 from blackstart.verify.automation.metrics import DECISIONS, LatestGoNoGoDecision
 from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState
@@ -16,13 +14,12 @@ from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState
 DISCOVERY = "homeassistant"
 """Home Assistant's default topic prefix for MQTT discovery."""
 Payload = dict[str, Any]
+_VERDICT_SENSOR = {"device_class": "enum", "options": [verdict.value for verdict in Verdict]}
+_NEEDS_ATTENTION = (ProofState.FLAKY, ProofState.SLOWER, ProofState.CLOSED, ProofState.EXPIRED)
 ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
     "problem": ("binary_sensor", "Needs attention", {"device_class": "problem"}),
-    "drill": (
-        "sensor",
-        "Last drill",
-        {"device_class": "enum", "options": [it.value for it in Verdict]},
-    ),
+    "status": ("sensor", "Status", _VERDICT_SENSOR),
+    "drill": ("sensor", "Last drill", _VERDICT_SENSOR),
     "recovery": (
         "sensor",
         "Last recovery",
@@ -39,40 +36,30 @@ WATCH_ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
 }
 """The additional entities of a site that has a nightly watch."""
 TWIN_ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
-    "twin_drill": ("sensor", "Last twin drill", ENTITIES["drill"][2]),
+    "twin_drill": ("sensor", "Last twin drill", _VERDICT_SENSOR),
 }
 """The additional entity of a site that has twin drills."""
 
 
-def messages(  # noqa: PLR0913 - one parameter per source of results
-    inventory: Inventory,
-    history: DrillHistory,
-    book: FindingStore,
-    decided: LatestGoNoGoDecision | None,
-    today: date,
-    *,
-    watch: WatchState | None = None,
-    standing: DrillHistory | None = None,
+def messages(
+    status: StoredSiteStatus, decided: LatestGoNoGoDecision | None, watch: WatchState | None
 ) -> Mapping[str, Payload]:
-    """Return the payloads by topic: the discovery messages first, then the state.
-
-    ``standing`` has the drills that still count for the site's status; by default, all do.
-    """
-    state = _state_payload(inventory, history, book, decided, today)
-    if any(line.slower or line.flaky for line in (standing or history).lines):
+    """Return the payloads by topic: the discovery messages first, then the state."""
+    site, state = status.inventory.site, _state_payload(status, decided)
+    if any(proof.state in _NEEDS_ATTENTION for proof in status.proofs):
         state["problem"] = "ON"
     state |= dict.fromkeys(WATCH_ENTITIES)  # they remain in Home Assistant after watch disable
     entities = dict(ENTITIES)
-    if history.twins:
+    if status.history.twins:
         entities |= TWIN_ENTITIES
     if watch is not None:
         entities |= WATCH_ENTITIES
         state["watch"] = DECISION_WORDS[watch.verdict or Verdict.UNPROVEN]
         state["watch_deadline"] = watch.deadline.isoformat() if watch.deadline else None
-        if watch.verdict is Verdict.FAIL or watch.list_malfunctions(datetime.now(UTC)):
+        if watch.verdict is Verdict.FAIL or watch.list_malfunctions(status.now):
             state["problem"] = "ON"
-    topic = f"blackstart/{inventory.site}/state"
-    return {**dict(_discovery_messages(inventory.site, topic, entities)), topic: state}
+    topic = f"blackstart/{site}/state"
+    return {**dict(_discovery_messages(site, topic, entities)), topic: state}
 
 
 def _discovery_messages(
@@ -95,14 +82,9 @@ def _discovery_messages(
         )
 
 
-def _state_payload(
-    inventory: Inventory,
-    history: DrillHistory,
-    book: FindingStore,
-    decided: LatestGoNoGoDecision | None,
-    today: date,
-) -> Payload:
+def _state_payload(status: StoredSiteStatus, decided: LatestGoNoGoDecision | None) -> Payload:
     """Return the value of each entity; Home Assistant shows ``None`` as unknown."""
+    inventory, history, book, today = status.inventory, status.history, status.book, status.today
     last = max(
         (line.newest_drill for line in history.lines), key=lambda it: it.started, default=None
     )
@@ -117,6 +99,7 @@ def _state_payload(
     has_problem = late > 0 or no_go or bool(open_critical_findings(book, inventory, today))
     return {
         "problem": "ON" if has_problem else "OFF",
+        "status": status.headline.verdict.value,
         "drill": last.verdict.value if last else None,
         "reason": without_log_lines(last.reason) if last else None,
         "recovery": last.recovery_s if last else None,

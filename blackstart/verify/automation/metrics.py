@@ -4,7 +4,7 @@ Names and units follow the conventions of Prometheus: base units, timestamps ins
 (``time() - METRIC`` gives the age), and one series of 0 or 1 for each verdict.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta
 
@@ -14,7 +14,9 @@ from blackstart.model.results.workloads import FIGURES
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import overdue_findings
-from blackstart.reports.history.record import DrillHistory, ScenarioHistory
+from blackstart.reports.history.proofs import ProofState, ScenarioProof
+from blackstart.reports.history.record import ScenarioHistory
+from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState
 from blackstart.verify.verification.status import SiteStatus
 
@@ -73,21 +75,22 @@ def current_decision(status: SiteStatus) -> LatestGoNoGoDecision | None:
     return LatestGoNoGoDecision(decision.word, last.taken_at, {last.act: DECISION_WORDS[verdict]})
 
 
-def metrics(
-    inventory: Inventory,
-    history: DrillHistory,
-    book: FindingStore,
-    decided: LatestGoNoGoDecision | None,
-    today: date,
-) -> str:
+def metrics(status: StoredSiteStatus, decided: LatestGoNoGoDecision | None) -> str:
     """Return a site's metrics in the Prometheus text format, omitting those without a series."""
-    site = {"site": inventory.site}
+    inventory, book, today = status.inventory, status.book, status.today
+    site, lines = {"site": inventory.site}, [proof.line for proof in status.proofs]
     late = overdue_findings(book, inventory, today)
     gauges = [
-        *_drill_gauges(site, history.lines),
-        *_service_gauges(site, history.lines),
-        *_workload_gauges(site, history.lines),
-        *_twin_drill_gauges(site, history.twins),
+        PrometheusGauge(
+            "blackstart_status",
+            "1 for the verdict that the status page shows.",
+            _verdict_series(site, status.headline.verdict),
+        ),
+        *_proof_gauges(site, status.proofs),
+        *_drill_gauges(site, lines),
+        *_service_gauges(site, lines),
+        *_workload_gauges(site, lines),
+        *_twin_drill_gauges(site, status.history.twins),
         PrometheusGauge(
             "blackstart_findings_open",
             "The number of open findings, whose check has not passed since.",
@@ -155,8 +158,27 @@ def watch_metrics(watch: WatchState | None) -> str:
     return "".join(str(gauge) for gauge in gauges if gauge.series)
 
 
+def _verdict_series(labels: Labels, actual: Verdict) -> list[tuple[Labels, float]]:
+    return [({**labels, "verdict": verdict.value}, float(verdict is actual)) for verdict in Verdict]
+
+
+def _proof_gauges(site: Labels, proofs: Iterable[ScenarioProof]) -> tuple[PrometheusGauge, ...]:
+    verdict = PrometheusGauge(
+        "blackstart_drill_verdict", "1 for the scenario's verdict, as the status page shows it."
+    )
+    expiry = PrometheusGauge(
+        "blackstart_drill_pass_expiry_timestamp_seconds",
+        "When the last pass becomes too old to count; 0 if none has passed.",
+    )
+    for proof in proofs:
+        labels = _drill_labels(site, proof.line)
+        verdict.series += _verdict_series(labels, proof.verdict)
+        if proof.state is not ProofState.RETESTED:
+            expiry.series.append((labels, proof.expires.timestamp() if proof.expires else 0.0))
+    return verdict, expiry
+
+
 def _drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[PrometheusGauge, ...]:
-    verdict = PrometheusGauge("blackstart_drill_verdict", "1 for the verdict of the last drill.")
     recovery = PrometheusGauge(
         "blackstart_drill_recovery_seconds",
         "The time until everything had recovered in the last drill.",
@@ -177,9 +199,6 @@ def _drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Prome
         labels, drill = _drill_labels(site, line), line.reported_drill
         if drill.strength.qualifies_result:
             strength.series.append(({**labels, "strength": drill.strength.describe()}, 1.0))
-        verdict.series += [
-            ({**labels, "verdict": it.value}, float(it is drill.verdict)) for it in Verdict
-        ]
         if drill.recovery_s is not None:
             recovery.series.append((labels, drill.recovery_s))
         budget.series.append((labels, drill.budget_s))
@@ -187,7 +206,7 @@ def _drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Prome
         proven.series.append(
             (labels, line.last_passed_at.timestamp() if line.last_passed_at else 0.0)
         )
-    return verdict, recovery, budget, last, proven, strength
+    return recovery, budget, last, proven, strength
 
 
 def _drill_labels(site: Labels, line: ScenarioHistory) -> Labels:
@@ -232,9 +251,12 @@ def _workload_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> Iterable
     return gauges.values()
 
 
-def _twin_drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> Iterator[PrometheusGauge]:
+def _twin_drill_gauges(site: Labels, lines: Sequence[ScenarioHistory]) -> Iterator[PrometheusGauge]:
     """Yield the gauges of twin drills: they have their own names, and no recovery times."""
-    verdict, _, _, last, proven, _ = _drill_gauges(site, lines)
+    verdict = PrometheusGauge("blackstart_drill_verdict", "1 for the verdict of the last drill.")
+    for line in lines:
+        verdict.series += _verdict_series(_drill_labels(site, line), line.reported_drill.verdict)
+    _, _, last, proven, _ = _drill_gauges(site, lines)
     for gauge in (verdict, last, proven):
         name = gauge.name.replace("_drill_", "_twin_drill_")
         yield PrometheusGauge(name, gauge.about.replace("drill", "twin drill"), gauge.series)

@@ -1,19 +1,16 @@
 """The lines of ``blackstart status``."""
 
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 
-from blackstart.model.outages.operation import REBOOT, PlannedOperation
-from blackstart.model.results.finding import decide
 from blackstart.model.results.pending_reboot import IF_REBOOT_PENDING
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.ages import format_age
 from blackstart.model.values.text import count, join_first
 from blackstart.reports.colours import COLOURS
-from blackstart.reports.history.hosts import VerificationMethod
+from blackstart.reports.history.answers import answer_reboots, describe_proof
 from blackstart.reports.history.status import StoredSiteStatus
-from blackstart.reports.history.verifications import describe_problem
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import Line
 from blackstart.verify.automation import systemd
@@ -35,14 +32,14 @@ MAX_NAMED = 3
 
 def overview_lines(status: StoredSiteStatus, inventory_file: Path) -> list[Line]:
     """Return the headline, and the lines about reboots, drills, open findings and timers."""
-    headline, now = status.headline, datetime.now(UTC)
+    headline, now = status.headline, status.now
     separator = ". " if headline.verdict is Verdict.PASS else ": "
     text = (
         f"{status.inventory.site}: {separator.join(filter(None, (headline.text, headline.detail)))}"
     )
     if status.history.running:
         text += f"; follow it: {blackstart_command('status --wait')}"
-    reboot, others = [*_describe_reboots(status, now)], [*_describe_open(status)]
+    reboot, others = [*_describe_reboots(status)], [*_describe_open(status)]
     timers = [*_describe_timers(status, inventory_file, now)]
     max_lines = max(MAX_LINES - 1 - len(reboot) - len(others) - len(timers), 1)
     sections = {"reboot": reboot, "drills": _describe_drills(status, now, max_lines)}
@@ -57,54 +54,30 @@ def overview_lines(status: StoredSiteStatus, inventory_file: Path) -> list[Line]
     ]
 
 
-def _describe_reboots(status: StoredSiteStatus, now: datetime) -> Iterator[str]:
+def _describe_reboots(status: StoredSiteStatus) -> Iterator[str]:
     """Yield a line for each decision, with the nodes that share it."""
-    nodes: dict[tuple[str, str], list[str]] = {}
-    verify = blackstart_command("verify")
-    if status.history.running:  # its open fault would be reported as a blocker
-        yield "not while a drill is running"
-        return
-    drills = {host.name: host.results.get(VerificationMethod.DRILL) for host in status.hosts}
-    for node in status.inventory.nodes:
-        reboot = PlannedOperation(kind=REBOOT, node=node)
-        decision = decide(status.findings, reboot, status.inventory, status.today)
-        word, drill = decision.word.upper(), drills.get(node)
-        if problems := decision.blockers or decision.unseen:
-            reason = describe_problem(problems[0])
-        elif status.last is not None and decision.verdict is Verdict.PASS:
-            reason = f"verified {format_age(status.last.taken_at, now)}"
-        elif drill and drill.verdict is Verdict.PASS:
-            word, reason = "PASS", f"came back {format_age(drill.at, now)}; to check now: {verify}"
-        else:
-            reason = f"not verified yet; run: {verify}"
-        nodes.setdefault((word, reason), []).append(node)
-    for (word, reason), names in nodes.items():
-        yield f"{word} for {join_first(names, MAX_NAMED)}: {reason}"
+    for answer in answer_reboots(status):
+        hint = f"; to check now: {blackstart_command('verify')}" * answer.needs_verify
+        yield f"{answer.word} for {answer.nodes}: {answer.reason}{hint}"
 
 
 def _describe_drills(status: StoredSiteStatus, now: datetime, max_lines: int) -> Sequence[str]:
     """Return a line for each scenario. Passes are condensed to ``max_lines`` lines."""
-    failed, passed = [], []
-    for line in sorted(status.history.lines, key=lambda line: line.newest_drill.started):
-        drill, passed_at = line.reported_drill, line.last_passed_at
-        last_pass = f"last passed {format_age(passed_at, now)}" if passed_at else "never passed"
-        if drill.verdict is Verdict.PASS:
-            passed.append((line.scenario, format_age(drill.started, now)))
-        else:
-            word = "REFUSED" if drill.refused else drill.verdict.upper()
-            failed.append(f"{line.scenario}: {word} {format_age(drill.started, now)}, {last_pass}")
-    lines = [f"{scenario}: passed {age}" for scenario, age in passed]
+    passed = [proof for proof in reversed(status.proofs) if proof.verdict is Verdict.PASS]
+    others = [proof for proof in reversed(status.proofs) if proof.verdict is not Verdict.PASS]
+    lines = [f"{proof.line.scenario}: {describe_proof(proof, now)}" for proof in (*others, *passed)]
     if len(passed) > max_lines:
-        lines[max_lines - 1 :] = [
+        age = format_age(passed[max_lines - 1].line.reported_drill.started, now)
+        lines[len(others) + max_lines - 1 :] = [
             f"{len(passed) - max_lines + 1} {'others' if max_lines > 1 else 'drills'} passed "
-            f"{passed[max_lines - 1][1]} or later; see: {blackstart_command('history')}"
+            f"{age} or later; see: {blackstart_command('history')}"
         ]
-    return [*failed, *lines] or [f"none has ended yet; see: {blackstart_command('drill --plan')}"]
+    return lines or [f"none has ended yet; see: {blackstart_command('drill --plan')}"]
 
 
 def _describe_open(status: StoredSiteStatus) -> Iterator[str]:
     """Yield the problems besides the headline, and count the findings."""
-    problems = () if status.history.running else status.problems[1:]
+    problems = status.other_problems
     for problem in problems[:MAX_NAMED]:
         yield ": ".join(filter(None, (problem.text, problem.detail)))
     inventory, today = status.inventory, status.today

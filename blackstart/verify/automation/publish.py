@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import replace
-from datetime import UTC, date, datetime
+from datetime import UTC, datetime
 from pathlib import Path
 
 import click
@@ -14,7 +14,6 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import VERDICTS
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.store import (
-    FindingStore,
     exclusive_lock,
     findings_file,
 )
@@ -40,6 +39,7 @@ lazy from blackstart.reports.history.page import page
 lazy from blackstart.secrets import resolve
 lazy from blackstart.ui.output import write_atomically
 lazy from blackstart.verify.automation.home_assistant import Payload, messages
+lazy from blackstart.verify.automation.intervals import read_intervals
 lazy from blackstart.verify.automation.metrics import (
     LatestGoNoGoDecision,
     current_decision,
@@ -64,8 +64,8 @@ def write_metrics(inventory: Inventory, drills: Path, file: Path) -> None:
 
 def render_metrics(inventory: Inventory, drills: Path) -> str:
     """Return the site's metrics as text. Raises ``OSError`` or ``BlackstartError``."""
-    results, watch = _load_results(inventory, drills)
-    return mask(metrics(*results) + watch_metrics(watch))
+    status, decided, watch = _load_results(inventory, drills)
+    return mask(metrics(status, decided) + watch_metrics(watch))
 
 
 def write_page(
@@ -78,15 +78,17 @@ def write_page(
 
     ``inventory_files`` maps each additional site to its inventory file, for printed commands.
     """
-    write_atomically(
-        render_page(inventories, drills, inventory_files), file, mode=PRIVATE, verbatim=True
-    )
+    text = render_page(inventories, drills, inventory_files, file.parent)
+    write_atomically(text, file, mode=PRIVATE, verbatim=True)
 
 
 def render_page(
-    inventories: Iterable[Inventory], drills: Path, inventory_files: Mapping[str, str] | None = None
+    inventories: Iterable[Inventory],
+    drills: Path,
+    inventory_files: Mapping[str, str] | None = None,
+    folder: Path | None = None,
 ) -> str:
-    """Return the status page as HTML; the arguments are those of ``write_page``."""
+    """Return the status page as HTML, for a file in ``folder``; see ``write_page``."""
     now, files = datetime.now(UTC), inventory_files or {}
     sites = []
     for it in inventories:
@@ -98,7 +100,7 @@ def render_page(
                 own = site_path(DRILLS) if is_default else drills
             status = read_status(it, history(it, own, now.date()), own, files.get(it.site))
             sites.append(replace(status, services=read_running_services(it)))
-    return page(sites, now)
+    return page(sites, now, folder)
 
 
 def read_status(
@@ -109,7 +111,7 @@ def read_status(
     A damaged file is reported in the status, not raised. ``services`` is left empty, because only
     the status page needs the hosts' states.
     """
-    status = read_site_status(inventory, drills)
+    status = read_site_status(inventory, drills, past.running)
     verified, errors = read_verifications(site_path(VERIFIED), inventory)
     errors += [it for it in status.errors if it not in errors]
     if status.last is not None:
@@ -131,7 +133,7 @@ def read_status(
         verified,
         errors,
         drills,
-        now.date(),
+        now,
         power,
         inventory_file,
         notices,
@@ -140,6 +142,7 @@ def read_status(
         stale_after=watch.stale_after if watch else None,
         last=status.last,
         watch_due=watch.due if watch else None,
+        intervals=read_intervals(drills, inventory.site) if past.lines else {},
     )
 
 
@@ -151,7 +154,8 @@ def read_report_status(inventory: Inventory, file: str, drills: Path) -> StoredS
         directories, _ = find_site_directories(Path(file), inventory.site)
     with using_directories(directories):
         past = history(inventory, drills, datetime.now(UTC).date())
-        return read_status(inventory, past, drills, file)
+        status, shown = read_status(inventory, past, drills, file), status_page_file(inventory)
+        return replace(status, page_file=shown.absolute() if shown.is_file() else None)
 
 
 def _read_watch_state(site: str) -> tuple[WatchState | None, str]:
@@ -181,16 +185,21 @@ def _publish(inventory: Inventory, drills: Path) -> None:
         _run_or_print_error(
             "could not write the metrics", lambda: write_metrics(inventory, drills, file)
         )
-    if inventory.page is not None or state_file(inventory.site).exists():
-        shown = status_page_file(inventory)
-        _run_or_print_error(
-            "could not write the status page", lambda: write_page([inventory], drills, shown)
-        )
+    publish_page(inventory, drills)
     reference = inventory.mqtt
     if reference is not None:
         _run_or_print_error(
             f"could not publish to {reference}",
             lambda: _publish_to_mqtt(inventory, drills, reference),
+        )
+
+
+def publish_page(inventory: Inventory, drills: Path) -> None:
+    """Write the site's status page, if it has one. Errors are printed, never raised."""
+    if inventory.page is not None or state_file(inventory.site).exists():
+        shown = status_page_file(inventory)
+        _run_or_print_error(
+            "could not write the status page", lambda: write_page([inventory], drills, shown)
         )
 
 
@@ -208,26 +217,21 @@ def _publish_to_mqtt(inventory: Inventory, drills: Path, reference: str) -> None
 
 def render_mqtt_messages(inventory: Inventory, drills: Path) -> Mapping[str, Payload]:
     """Return the payloads for Home Assistant, by topic."""
-    results, watch = _load_results(inventory, drills)
-    standing = read_status(inventory, results[1], drills).standing
-    return messages(*results, watch=watch, standing=standing)
+    return messages(*_load_results(inventory, drills))
 
 
 def _load_results(
     inventory: Inventory, drills: Path
-) -> tuple[
-    tuple[Inventory, DrillHistory, FindingStore, LatestGoNoGoDecision | None, date],
-    WatchState | None,
-]:
-    """Return the site's results, and the watch's state with the decision as it is now."""
+) -> tuple[StoredSiteStatus, LatestGoNoGoDecision | None, WatchState | None]:
+    """Return the site's status and decision, and the watch's state with that decision."""
     status = read_site_status(inventory, drills)
-    today, decided = status.now.date(), current_decision(status)
+    decided = current_decision(status)
     watch, _ = _read_watch_state(inventory.site)
     if watch is not None and decided is not None:
         own = [Verdict.UNPROVEN] * bool(watch.error or _unproven_twins(watch, status))
         watch = watch.model_copy(update={"verdict": worst([VERDICTS[decided.decision], *own])})
-    past = amended(history(inventory, drills, today), status.book)
-    return (inventory, past, status.book, decided, today), watch
+    past = history(inventory, drills, status.now.date())
+    return read_status(inventory, past, drills), decided, watch
 
 
 def _unproven_twins(watch: WatchState, status: SiteStatus) -> tuple[Finding, ...]:

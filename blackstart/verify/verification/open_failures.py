@@ -6,7 +6,6 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from blackstart.drills.safety.scenario_id import retest_arguments
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
@@ -22,6 +21,7 @@ from blackstart.model.results.finding import (
 )
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
+from blackstart.reports.findings.commands import retest_finding
 from blackstart.reports.findings.tracked_finding import (
     NEWLY_HIDDEN,
     ON_TWINS,
@@ -109,18 +109,11 @@ def next_steps(
         age = f"open since {format_age(item.since, now)}; " if is_old else ""
         return (f"{age}if {what} intended: {close}",)
     age = format_age(item.seen, now)
+    again = blackstart_command(retest_finding(item, inventory))
     if item.source != VERIFY:
         method = "a drill" + ON_TWINS * item.is_of_twins
-        where = "--twin" if item.is_of_twins else f"--arm {inventory.site}"
-        scenario = item.source.removesuffix(ON_TWINS)
-        guests = [item.target] * (item.target in inventory.guests)
-        command, *selection = retest_arguments(scenario, item.custom_test, guests)
-        again = blackstart_command(
-            f"{command} {where} {shlex.join([*selection, *item.details.options])}"
-        )
     elif item.results[0].is_of_twin:
-        twin = "--twin --races" if item.claim == RACES else "--twin"
-        method, again = "a twin", blackstart_command(f"verify {twin} --before reboot:{item.target}")
+        method, twin = "a twin", "--twin --races" if item.claim == RACES else "--twin"
         again = f"{program_command()} verify {hosts} {twin}" if hosts else again
     else:
         return (f"last seen {age}, and not shown to be fixed; to close it: {close}",)
@@ -133,11 +126,12 @@ def next_steps(
     return f"seen in {method} {age}; test it again: {again}", *repair, f"or close {what}: {close}"
 
 
-def open_fault_findings(inventory: Inventory, drills: Path) -> Iterator[Finding]:
-    """Yield a failure for each fault of the site that is not reverted."""
+def open_fault_findings(inventory: Inventory, drills: Path, running: str = "") -> Iterator[Finding]:
+    """Yield a failure for each fault that is not reverted, except that of the ``running`` drill."""
     survey = find_open_faults(drills, inventory.site, machine_directory())
     for fault in survey.open:
-        yield _fault_finding(fault, inventory.site, blackstart_command("recover"))
+        if not running or fault.journal.parent.name != running:
+            yield _fault_finding(fault, inventory.site, blackstart_command("recover"))
     for error in survey.unread:
         yield unreadable_record_finding(inventory.site, f"a fault may be open: {error}")
 

@@ -55,8 +55,11 @@ def result_file(site: str, *, only_own: bool = False, of_change: bool = False) -
     return site_path(VERIFIED) / folder / f"{site}.json"
 
 
-def read_site_status(inventory: Inventory, drills: Path) -> SiteStatus:
-    """Read a site's record. A damaged file is reported in the status, not raised."""
+def read_site_status(inventory: Inventory, drills: Path, running: str = "") -> SiteStatus:
+    """Read a site's record. A damaged file is reported in the status, not raised.
+
+    The fault of the ``running`` drill does not count as open.
+    """
     site, now, file = inventory.site, datetime.now(UTC), result_file(inventory.site)
     book, last, errors = FindingStore(site=site), None, []
     try:
@@ -70,7 +73,7 @@ def read_site_status(inventory: Inventory, drills: Path) -> SiteStatus:
     findings = _not_superseded(last, book) if last else []
     findings = open_failures.with_open_failures(findings, book.open_findings, inventory, now)
     if inventory.rack is None:
-        findings += open_failures.open_fault_findings(inventory, drills)
+        findings += open_failures.open_fault_findings(inventory, drills, running)
     findings += (open_failures.unreadable_record_finding(site, it) for it in errors)
     return SiteStatus(inventory, book, last, tuple(findings), tuple(errors), now)
 

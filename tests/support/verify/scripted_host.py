@@ -5,7 +5,7 @@ import re
 import shlex
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -30,6 +30,7 @@ from blackstart.observe.probes.plan import probes_for
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.drill.summary import summarise, write_summary
+from blackstart.reports.history.record import history
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import publish
 from blackstart.verify.automation.watch.run import WatchOptions, run_watch
@@ -191,10 +192,15 @@ class Home:
         inventory = load(self.file)
         page = publish.render_page([inventory], DRILLS)
         banner = re.search(r'<header[^>]*data-verdict="(\w+)"', page)[1]
-        if re.search(r"<h1><span[^>]*>GO<", page):  # it is amber while a repair awaits its retest
-            banner = "go"
         metrics = publish.render_metrics(inventory, DRILLS)
         state = publish.render_mqtt_messages(inventory, DRILLS)["blackstart/rack/state"]
+        exported = re.search(r'blackstart_status{.*verdict="(\w+)"} 1', metrics)[1]
+        assert banner == exported == state["status"]
+        if banner == "unproven":  # a missing or old proof is no decision
+            status = publish.read_status(
+                inventory, history(inventory, DRILLS, date.today()), DRILLS
+            )
+            banner = "go" if status.headline.word == "GO" or status.headline.of_drills else banner
         return {
             "page": {"pass": "go", "fail": "no-go"}.get(banner, banner),
             "metrics": re.search(r'act="any",decision="([\w-]+)"} 1', metrics)[1],

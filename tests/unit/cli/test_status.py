@@ -75,8 +75,9 @@ def notification(home, monkeypatch, *arguments):
 
 def test_healthy_site_fits_in_twelve_lines_without_a_read(home):
     home.run("verify")
+    yesterday = (datetime.now(UTC) - timedelta(days=1)).timestamp()
     for number in range(20):
-        make(home.path / DRILLS, Story(node=f"app{number}"), 0)
+        make(home.path / DRILLS, Story(node=f"app{number}", wall_began=yesterday), 0)
     for _ in range(3):
         home.drill()
     home.reachable, reads = False, home.reads

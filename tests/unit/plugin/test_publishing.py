@@ -92,7 +92,7 @@ def test_both_commands_give_the_same_output_record_and_pages(tmp_path):
     assert lines[-2:] == ["report    ./reports/html/index.html", "log       reports/drill.log"]
     (retest,) = (line for line in lines if line.startswith("next"))
     assert shlex.split(retest, comments=True)[2:6] == [
-        *("drill", "scenarios/test_shop.py::test_lost_order", "--arm", "lab")
+        *("drill", "--arm", "lab", "scenarios/test_shop.py::test_lost_order")
     ]
 
 

@@ -23,6 +23,7 @@ from blackstart.verify.automation.metrics import metrics
 from blackstart.verify.automation.publish import render_page
 from tests.support.drills.owner_project import STATUSES, OwnerProject
 from tests.support.reports.page_text import latest_run_of, service_states, survival_cells
+from tests.support.reports.site_status import status_of
 from tests.support.sites.inventories import small_site
 
 pytestmark = pytest.mark.integration
@@ -176,7 +177,7 @@ class OwnerTests(RuleBasedStateMachine):
         project = self.project
         history, findings = project.history, project.findings
         today = history.lines[0].newest_drill.started.date()
-        exported = metrics(small_site(), history, findings, None, today)
+        exported = metrics(status_of(small_site(), history, findings, today), None)
         gauges = re.findall(r'drill_verdict\{.*scenario="(.*?)".*verdict="(\w+)"\} 1', exported)
         allure = {drill_of(result): result["status"] for result in project.allure_input()[0]}
         tests = {test for test, _, _ in self.runs}

@@ -7,10 +7,10 @@ import pytest
 
 from blackstart.drills.safety.guards.practised import count_watched_passes
 from blackstart.reports.evidence.pack import verify_pack
-from blackstart.reports.history.hosts import hosts_of
+from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.history.record import DrillHistory, DrillHistoryEntry, ScenarioHistory
-from blackstart.reports.history.verifications import VerifyHistory
 from tests.support.drills.owner_project import OwnerProject
+from tests.support.reports.site_status import status_of
 from tests.support.sites.inventories import small_site
 
 pytestmark = pytest.mark.extended
@@ -297,7 +297,7 @@ def test_drill_without_a_reboot_can_fail_its_host_but_not_prove_it(verdict, stat
         scenario="test_a", fault="service-stop", targets=["a1"], attempts=[attempt]
     )
     history = DrillHistory(site="lab", lines=[line], undrilled=(), unreadable=())
-    hosts = hosts_of(small_site(), history, VerifyHistory())
+    hosts = status_of(small_site(), history, FindingStore(site="lab"), attempt.started.date()).hosts
     assert {host.name: host.verdict for host in hosts} == {"a1": state, "a2": "unproven"}
 
 

@@ -13,6 +13,7 @@ from blackstart.reports.drill.workloads import describe_unmeasured_loss
 from blackstart.reports.evidence.pack import verify_pack
 from blackstart.verify.automation.metrics import metrics
 from tests.support.drills.owner_project import OwnerProject
+from tests.support.reports.site_status import status_of
 from tests.support.sites.inventories import small_site
 
 pytestmark = pytest.mark.extended
@@ -54,7 +55,9 @@ def test_views_of_a_loss_and_its_retest(project):
         assert "basket: 4 of " in text
     assert loss in run.notification.body
     assert {("orders.lost_writes", "2"), ("basket.failed_requests", "4")} <= {*run.junit}
-    exported = metrics(small_site(), project.history, project.findings, None, date.today())
+    exported = metrics(
+        status_of(small_site(), project.history, project.findings, date.today()), None
+    )
     labels = 'site="lab",scenario="test_orders",fault="reboot",target="a1",workload='
     assert f'blackstart_drill_lost_writes{{{labels}"orders"}} 2\n' in exported
     assert f'blackstart_drill_failed_requests{{{labels}"basket"}} 4\n' in exported

@@ -18,6 +18,7 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports import verify
 from blackstart.reports.drill import allure_results, drill_pages, terminal
+from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.findings.allure import write_findings
@@ -94,9 +95,11 @@ def drill_allure(fix, directory):
 
 
 def drill_page(fix, directory):
-    drill_pages.update_drill_pages([drill(fix, directory)], directory / "pages")
-    (page,) = (directory / "pages").glob("*.html")
-    return text_of(page.read_text())
+    path = drill(fix, directory)
+    drill_pages.update_drill_pages(
+        load_report_contents(directory / "results", path.parent), directory
+    )
+    return text_of(path.with_name(f"{path.name}.html").read_text())
 
 
 def status_page(fix, directory):
@@ -148,7 +151,6 @@ def test_no_view_formats_a_fix_itself():
         "model/repairs/display.py",
         "reports/verify.py",  # fix_label in the JSON
         "reports/history/verifications.py",  # stores the text
-        "reports/evidence/page.py",  # a table with a column for the assumption
         "practice/rack/errors.py",  # errors of the practice cluster, not findings
         "practice/replay/run.py",
     }, "use blackstart.model.repairs.display"

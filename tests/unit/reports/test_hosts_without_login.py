@@ -27,5 +27,5 @@ def test_node_without_a_login_is_listed_once_it_is_judged(role, verdict, is_list
     }
     inventory = Inventory.model_validate({"site": "home", "domain": "home.arpa", "nodes": nodes})
     checks = {"appliance": HostVerifyResult(verdict=verdict, at=1.0, reason="")}
-    hosts = hosts_of(inventory, NO_DRILLS, VerifyHistory(checks=checks))
+    hosts = hosts_of(inventory, NO_DRILLS, VerifyHistory(checks=checks), checks["appliance"].at)
     assert ("appliance" in {host.name for host in hosts}) is is_listed

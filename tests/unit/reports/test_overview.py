@@ -214,7 +214,7 @@ def test_overview_lists_every_drill_of_a_large_run(tmp_path: Path) -> None:
     assert headings(shown(tmp_path))[0] == "UNPROVEN 4 drills: 4 unproven"
     for file in (tmp_path / "results").iterdir():
         file.unlink()
-    assert len(set(re.findall('href="drills/.*?"', shown(tmp_path)))) == 4
+    assert len(set(re.findall('href="drills/2026.*?"', shown(tmp_path)))) == 4
 
 
 @pytest.mark.extended
@@ -231,10 +231,11 @@ def test_overview_labels_a_simulated_drill_next_to_the_verdict(
 def test_overview_links_each_drill_to_its_own_page_and_its_allure_result(tmp_path: Path) -> None:
     drill = make(tmp_path / "drills", Story(node="a#b"))
     own = f"drills/{drill.name.replace('#', '%23')}.html"
+    index = "drills/all-drills.html"
     text = shown(tmp_path, AllureLinks("allure.html", {drill.name: "allure.html#1f"}))
-    assert re.findall('href="([^#].*?)"', text) == ["allure.html", own, "allure.html#1f"]
+    assert re.findall('href="([^#].*?)"', text) == [index, "allure.html", own, "allure.html#1f"]
     text = shown(tmp_path, AllureLinks(missing="no usable Node.js"))
-    assert re.findall('href="([^#].*?)"', text) == [own]
+    assert re.findall('href="([^#].*?)"', text) == [index, own]
     assert "no usable Node.js" in text
 
 

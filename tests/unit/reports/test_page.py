@@ -93,7 +93,7 @@ def test_status_page_shows_hosts_history_and_findings_worst_first() -> None:
     assert 'aria-label="Results, oldest first: pass, unproven"' in page
     assert re.search(r"MISSED</span> weekly2, \S+: it was off", page)
     (finding,) = texts(page, "finding")
-    assert finding.startswith("CRITICAL OVERDUE web : <script>")
+    assert finding.startswith("web: failing CRITICAL OVERDUE Why: <script>")
     assert "owner anna" in finding
     assert "<li>pve1: power-cut" in page
 

@@ -19,13 +19,14 @@ from blackstart.drivers.time import SystemClock
 from blackstart.loader.inventory import load
 from blackstart.model.repairs.units import ENABLE_SERVICE
 from blackstart.model.results.verdict import Verdict
-from blackstart.reports.drill import allure_program, drill_pages
+from blackstart.reports.drill import allure_program
 from blackstart.reports.drill.allure import render
 from blackstart.reports.drill.allure_input import stage_results
 from blackstart.reports.drill.allure_results import drill_of, results_in, write_result
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.findings import store
+from blackstart.reports.history.links import page_url
 from blackstart.reports.history.record import (
     STORED_DRILLS,
     DrillHistoryEntry,
@@ -82,7 +83,8 @@ def test_pass_of_another_scenario_does_not_hide_a_failure(site):
 
 def test_headline_claims_no_more_than_the_status_page(site):
     load_cpu(site, "app")
-    assert headline_of(overview()) == "UNPROVEN No host has been verified or rebooted yet"
+    assert headline_of(overview()) == headline_of(render_page([INVENTORY], DRILLS))
+    assert headline_of(overview()).startswith("UNPROVEN")
     Path("site.yaml").unlink()
     assert "The inventory of home cannot be loaded, so only its drills count" in overview()
 
@@ -122,10 +124,11 @@ def test_closed_finding_keeps_its_cause_repair_and_retest(site):
     assert "ledger.service on app: repaired, awaits its retest" in text_of(overview())
     load_cpu(site, "app")
     load_cpu(site, "app", change=failing("ledger"))
-    reopened, closed = map(text_of, re.findall('<section class="finding">.*?</dl>', overview()))
-    assert reopened.startswith("ledger.service on app: failing Failed 2026-01-04")
-    assert closed.startswith("ledger.service on app: closed Failed 2026-01-02 00:01 UTC")
-    assert "Why ledger.service has failed" in closed
+    reopened, closed = map(text_of, re.findall('<section class="finding".*?</section>', overview()))
+    assert reopened.startswith("ledger.service on app: failing")
+    assert closed.startswith("ledger.service on app: closed")
+    assert ("Failed 2026-01-04" in reopened, "Failed 2026-01-02" in closed) == (True, True)
+    assert "Why: ledger.service has failed" in closed
     assert "Repaired by 2026-01-02 12:00 UTC, when the owner marked it" in closed
     assert closed.endswith("Retested 2026-01-03 00:01 UTC: it passed")
     assert "ledger.service has failed" in (HTML / f"drills/{failed}.html").read_text()
@@ -194,11 +197,11 @@ def test_trend_of_recovery_times(times, expected):
 def test_only_pages_of_new_or_changed_drills_are_written(site):
     kept, damaged = (DRILLS / load_cpu(site, "app") for _ in range(2))
     overview()
-    (HTML / drill_pages.page_url(kept.name)).write_text("unchanged")
+    (HTML / page_url(kept.name)).write_text("unchanged")
     (damaged / "journal.jsonl").write_text("{\n")
     overview()
-    assert (HTML / drill_pages.page_url(kept.name)).read_text() == "unchanged"
-    assert "cannot be read" in (HTML / drill_pages.page_url(damaged.name)).read_text()
+    assert (HTML / page_url(kept.name)).read_text() == "unchanged"
+    assert "cannot be read" in (HTML / page_url(damaged.name)).read_text()
 
 
 @pytest.mark.extended
@@ -313,7 +316,7 @@ def test_allure_counts_latest_results_and_has_earlier_runs_as_history():
     assert "k3s1" in earlier["failed"]["error"]["message"]
     assert [category["name"] for category in failed["categories"]] == ["Failed: guests boot"]
     assert "Logs of the failed services on pve1" in json.dumps(failed["attachments"])
-    assert "&lt;no such file&gt;" in (HTML / drill_pages.page_url(drills[2].name)).read_text()
+    assert "&lt;no such file&gt;" in (HTML / page_url(drills[2].name)).read_text()
     (recovery,) = (own for own in passed["parameters"] if own["name"] == "recovery time")
     assert (recovery["value"], recovery["excluded"]) == ("'83s'", True)
     (metric,) = json.loads((HTML / "widgets/metrics.json").read_text())["current"]

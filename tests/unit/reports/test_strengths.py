@@ -149,8 +149,8 @@ def test_weaker_pass_counts_once_the_owner_has_closed_the_finding(site: StoredSi
     update_under_lock(
         findings_file(site.drills, "home"), lambda book: closed_by_owner(book, ids, NOW)
     )
-    (line,) = read_status(INVENTORY, past(site), site.drills).standing.lines
-    assert line.verdict is Verdict.PASS
+    (proof,) = read_status(INVENTORY, past(site), site.drills).proofs
+    assert proof.line.verdict is Verdict.PASS
 
 
 @pytest.mark.parametrize(("passed_s", "is_flaky"), [(20, False), (300, True)])

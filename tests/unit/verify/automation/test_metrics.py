@@ -31,6 +31,7 @@ from blackstart.verify.automation.metrics import (
 from blackstart.verify.automation.watch.state import WatchState
 from tests.support.paths import ROOT
 from tests.support.reports.drill_directory import WALL, Story, make, nginx_back
+from tests.support.reports.site_status import status_of
 
 TODAY = date(2026, 3, 1)
 DOCS = ROOT / "docs"
@@ -103,7 +104,7 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     ran = datetime(2026, 2, 1, tzinfo=UTC)
     watch = WatchState(site="rack", verdict=Verdict.FAIL, last_run=ran, deadline=ran)
     decided = LatestGoNoGoDecision("no-go", ran, {"reboot:pve1": "no-go"})
-    return metrics(rack, past, book, decided, TODAY) + watch_metrics(watch)
+    return metrics(status_of(rack, past, book, TODAY), decided) + watch_metrics(watch)
 
 
 def test_prometheus_metrics_export_verdict_recovery_time_and_last_pass_per_drill(text: str) -> None:
@@ -142,7 +143,7 @@ def test_prometheus_metrics_export_open_finding_counts_and_the_last_verify_verdi
 def test_metric_names_follow_prometheus_conventions(text: str) -> None:
     """Base units, no type in a name, and none of the endings that other types have."""
     for name in parsed(text):
-        assert re.fullmatch(r"blackstart_(drill|findings|verify|watch)_[a-z_]+", name)
+        assert re.fullmatch(r"blackstart_(status|(drill|findings|verify|watch)_[a-z_]+)", name)
         assert not re.search(r"_(total|count|sum|bucket|gauge|ms|minutes|hours|days)$", name)
 
 
@@ -272,6 +273,12 @@ def test_unwritable_metrics_file_is_reported_without_raising(
 
 def test_site_without_drills_has_no_drill_metrics(rack: Inventory, tmp_path: Path) -> None:
     found = parsed(
-        metrics(rack, history(rack, tmp_path, TODAY), FindingStore(site="rack"), None, TODAY)
+        metrics(
+            status_of(rack, history(rack, tmp_path, TODAY), FindingStore(site="rack"), TODAY), None
+        )
     )
-    assert set(found) == {"blackstart_findings_open", "blackstart_findings_overdue"}
+    assert set(found) == {
+        "blackstart_status",
+        "blackstart_findings_open",
+        "blackstart_findings_overdue",
+    }

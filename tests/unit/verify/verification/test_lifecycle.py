@@ -46,8 +46,8 @@ def test_finding_passes_through_all_states_without_a_command(failed):
     assert (failed.states(), failed.run("verify").exit_code) == ({NGINX: "running"}, 1)
     failed.repair(NGINX)
     assert (failed.refusal(), failed.states()) == (None, {NGINX: "repaired"})
-    headline = failed.status().headline
-    assert (headline.text, headline.verdict) == ("1 repair awaits its retest", "unproven")
+    status = failed.status()
+    assert (status.proofs[0].state, status.headline.verdict) == ("repaired", "unproven")
     failed.drill()
     assert (failed.states(), {*failed.views().values()}) == ({NGINX: "closed"}, {"go"})
 
@@ -119,7 +119,7 @@ def test_same_loss_in_another_scenario_is_the_same_finding(failed):
     (finding,) = failed.findings()
     (printed,) = finding_ids(stored_summary(DRILLS / finding["failed_in"][1]))
     assert finding["id"] in failed.run(f"findings close {printed}").output
-    assert failed.status().headline.word == "GO"
+    assert {proof.state for proof in failed.status().proofs} == {"closed"}
 
 
 @pytest.mark.extended
@@ -168,7 +168,7 @@ def test_crash_soon_after_a_drill_fails_its_boot_everywhere(home):
     assert (home.run("verify").exit_code, boots(home)) == (1, [Verdict.FAIL])
     assert home.status().history.verdict is Verdict.FAIL
     home.crashed.clear()
-    assert (home.run("verify").exit_code, home.status().headline.word) == (0, "GO")
+    assert (home.run("verify").exit_code, home.status().proofs[0].state) == (0, "closed")
 
 
 @pytest.mark.extended

@@ -180,8 +180,9 @@ class ScheduledSite(RuleBasedStateMachine):
         page = views.pop("page")
         assert set(views.values()) == {"no-go" if is_blocked else "go"}, views
         assert home.run("findings list").stdout.startswith("CRITICAL") == is_blocked
-        is_flaky = any(line.flaky for line in status.standing.lines)
-        assert (page == "no-go") == home.needs_attention() == (is_blocked or is_flaky)
+        states = {proof.state for proof in status.proofs}
+        assert (page == "no-go") == (is_blocked or "flaky" in states)
+        assert home.needs_attention() == (page == "no-go" or bool(states & {"closed", "expired"}))
         report = home.report_headline()
         assert (report.verdict, report.word) == (status.headline.verdict, status.headline.word)
 
