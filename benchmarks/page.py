@@ -305,6 +305,21 @@ def stored_drills(result: dict[str, Any]) -> Iterator[str]:
     yield goal(f"at most {limit} times as long", max(ratios) <= limit, f"{max(ratios):.2f} times")
 
 
+def report_growth(result: dict[str, Any]) -> Iterator[str]:
+    """Describe how the number of unchanged drills affects ``report``."""
+    yield "The drills are copies of a real one, under five scenario names. The CPU time includes"
+    yield f"Allure ({describe_rounds(result)}).\n"
+    yield "| | {} drills | {} drills |".format(*result["counts"])
+    yield "|---" * 3 + "|"
+    yield "| CPU time | {:.1f} s | {:.1f} s |".format(*result["processor_s"])
+    yield "| the same without caches and pages | {:.1f} s | {:.1f} s |".format(*result["first_s"])
+    yield "| size of the overview | {} kB | {} kB |".format(*result["overview_kb"])
+    (few_s, many_s), size_kb = result["processor_s"], result["overview_kb"][-1]
+    limit, limit_kb, ratio = result["goal"], result["goal_kb"], many_s / few_s
+    yield goal(f"at most {limit:g} times the CPU time", ratio <= limit, f"{ratio:.2f} times")
+    yield goal(f"an overview under {limit_kb} kB", size_kb < limit_kb, f"{size_kb} kB")
+
+
 def forecast(result: dict[str, Any]) -> Iterator[str]:
     """Describe how often recovery times fall within their forecast."""
     yield "Each cell shows how many recovery times fell within the predicted interval, and the"
@@ -677,6 +692,7 @@ COMPONENTS: Sections = {
     "overhead": ("A drill, beside a plain script", overhead),
     "verify": ("`verify`, beside pytest and ssh", verify),
     "stored_drills": ("Years of stored drills", stored_drills),
+    "report_growth": ("A report of unchanged drills", report_growth),
     "verification": ("Collecting facts from hosts", verification),
     "workers": ("Collecting facts from hosts with Dask", workers),
     "probes": ("Probes", probes),

@@ -49,6 +49,7 @@ def store_copies(drill: Path, drills: Path, count: int) -> None:
         shutil.copytree(drill, copy, ignore=shutil.ignore_patterns(journal.FILE_NAME))
         scenario, file = f"{name}[{target}", begin.data["test"].partition("::")[0]
         own = {"scenario": scenario, "test": f"{file}::{scenario}", "chain": link.document()}
+        own["run_id"] = copy.name
         with patch("os.fsync"):
             writer = journal.DrillJournal(copy, clock)
             for entry in (begin, *entries):
@@ -87,14 +88,19 @@ def create_site(home: Path, name: str) -> Path:
     return site
 
 
-def require_complete_report(site: Path, count: int) -> None:
-    """Exit unless every drill is still stored and has a page, and Allure and verify have run."""
-    drills = {path.name for path in (site / "reports/drills").iterdir()}
-    pages = {path.stem for path in (site / "reports/html/drills").glob("*.html")}
+def require_drill_pages(reports: Path, count: int) -> None:
+    """Exit unless every drill is still stored and has a page, and Allure has run."""
+    drills = {path.name for path in (reports / "drills").iterdir()}
+    pages = drills & {path.stem for path in (reports / "html/drills").glob("*.html")}
     if len(drills) != count or pages != drills:
         sys.exit(f"{count} drills have run, but {len(drills)} are stored, with {len(pages)} pages")
-    if not (site / "reports/html/allure.html").exists():
+    if not (reports / "html/allure.html").exists():
         sys.exit("the Allure report is missing; `blackstart report` says why")
+
+
+def require_complete_report(site: Path, count: int) -> None:
+    """Exit unless the report is complete, and verify has run."""
+    require_drill_pages(site / "reports", count)
     if not (site / "reports/verify/bench.json").exists():
         sys.exit("verify stored no result")
 

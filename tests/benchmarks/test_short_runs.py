@@ -21,6 +21,7 @@ SHORT_RUNS = {
     "probes": "",
     "races": "",
     "rack_start": "",
+    "report_growth": "",
     "sibling": "--rounds=1",
     "startup": "",
     "stored_drills": "",
