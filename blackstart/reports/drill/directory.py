@@ -163,7 +163,7 @@ class RecordedDrill:
         recorded = self.begin_entry.inventory
         if recorded and not Path(resolve_shipped(recorded)).is_file():
             moved = filter(Path.is_file, inventory_locations(recorded, self.directory))
-            recorded = next(moved, recorded)
+            recorded = str(next(moved, recorded))
         return blackstart_command(words, inventory=recorded)
 
     def time_of_step(self, kind: type[JournalStep]) -> float | None:

@@ -35,13 +35,15 @@ class HostTestHistory:
 
     name: str
     results: Mapping[VerificationMethod, HostVerifyResult]
+    awaits_retest: bool = False
 
     @property
     def deciding_test_method(self) -> VerificationMethod | None:
         """The test method whose result is shown as the host's state; ``None`` if it is untested.
 
         A failure counts until the same method passes. Without a failure, the strongest method that
-        passed counts, unless the most recent attempt by any method was unproven.
+        passed counts, unless the most recent attempt by any method was unproven. Checks do not
+        replace the retest of a failed drill.
         """
         results = self.results
         strongest_first = [it for it in reversed(VerificationMethod) if it in results]
@@ -51,6 +53,8 @@ class HostTestHistory:
         )
         latest = max((result.at for result in results.values()), default=None)
         recent = [it for it in unproven if results[it].at == latest]
+        if self.awaits_retest and passed == [VerificationMethod.CHECKS]:
+            recent = unproven
         return next(iter(failed or recent or passed), None)
 
     @property
@@ -100,7 +104,11 @@ def hosts_of(  # noqa: PLR0913 - one parameter per source of results
         current = {method: _expire(result, now) for method, result in results.items() if result}
         if drilled := _latest_failure_or_result(_drill_results(name, proofs)):
             current[VerificationMethod.DRILL] = drilled
-        host = HostTestHistory(name, current)
+        lapsed = (proof.line.deciding_drill for proof in proofs if proof.state in LAPSES)
+        awaits_retest = any(
+            drill.verdict is Verdict.FAIL and name in drill.hosts for drill in lapsed
+        )
+        host = HostTestHistory(name, current, awaits_retest)
         is_judged = host.verdict is not Verdict.UNPROVEN or VerificationMethod.DRILL in host.results
         if is_judged or name not in optional_nodes(inventory, None):
             hosts.append(host)

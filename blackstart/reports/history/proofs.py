@@ -1,6 +1,6 @@
 """Decide what each scenario's drills prove today. Only a recent pass is green."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -54,10 +54,15 @@ class ScenarioProof:
         return Verdict.PASS if is_proven else Verdict.UNPROVEN
 
 
+def max_age(intervals: Iterable[timedelta]) -> timedelta:
+    """Return how long a pass counts if schedules repeat it at these intervals."""
+    return max([MAX_AGE, *(2 * interval for interval in intervals)])
+
+
 def proof_expiry(line: ScenarioHistory, intervals: Mapping[str, timedelta]) -> datetime | None:
     """Return when the last pass expires. ``intervals`` has those of schedules, by drill."""
-    doubled = (2 * intervals[run.drill] for run in line.attempts if run.drill in intervals)
-    return line.last_passed_at and line.last_passed_at + max([MAX_AGE, *doubled])
+    scheduled = (intervals[run.drill] for run in line.attempts if run.drill in intervals)
+    return line.last_passed_at and line.last_passed_at + max_age(scheduled)
 
 
 def state_of_drills(line: ScenarioHistory, *, is_expired: bool) -> ProofState:

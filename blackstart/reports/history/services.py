@@ -1,7 +1,7 @@
 """Each host's services for the status page, with the strongest proof that each comes back."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from blackstart.model.results.finding import (
@@ -14,6 +14,7 @@ from blackstart.model.results.finding import (
 from blackstart.model.results.host_comparison import MAY_BE_BROKEN
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.history.hosts import WORST_FIRST, VerificationMethod
+from blackstart.reports.history.proofs import max_age
 from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.reports.survival.model import (
     FailureState,
@@ -29,7 +30,12 @@ FAILURES = {
     FailureState.ACCEPTED: (Verdict.UNPROVEN, "has an accepted finding"),
     FailureState.REPAIRED: (Verdict.UNPROVEN, "repaired, awaits its retest"),
 }
-CAME_BACK_IN_DRILL = (ServiceOutcome.RECOVERED, ServiceOutcome.SURVIVED)
+_DECIDED = {
+    ServiceOutcome.RECOVERED: (Verdict.PASS, "came back in a drill"),
+    ServiceOutcome.SURVIVED: (Verdict.PASS, "came back in a drill"),
+    ServiceOutcome.FAILED: (Verdict.UNPROVEN, "failed a drill, and was not retested"),
+}
+"""What the latest reboot drill shows about a service that has no open finding."""
 _ROUNDING = timedelta(seconds=1)
 """The time of a twin's run is stored in whole seconds."""
 
@@ -79,7 +85,14 @@ def service_rows(
                 for name in it.items
                 if name in rows or name.endswith(".service") or not has_row
             }
-    return sorted([*_declared_rows(site, host), *rows.values()], key=_worst_first)
+    oldest = site.now - max_age(site.intervals.values())
+    current = (
+        replace(row, verdict=Verdict.UNPROVEN, text=f"{row.text}, but not recently")
+        if row.verdict is Verdict.PASS and row.at and row.at < oldest
+        else row
+        for row in (*_declared_rows(site, host), *rows.values())
+    )
+    return sorted(current, key=_worst_first)
 
 
 def _worst_first(row: ServiceStatusRow) -> int:
@@ -133,8 +146,9 @@ def _proof_row(
 ) -> ServiceStatusRow:
     """Return the strongest evidence that a running service comes back from a boot."""
     reboots = drilled.reboots if drilled else ()
-    if passed := [result.started for result in reboots if result.outcome in CAME_BACK_IN_DRILL]:
-        return ServiceStatusRow(name, Verdict.PASS, "came back in a drill", max(passed))
+    decided = (result for result in reboots if result.outcome in _DECIDED)
+    if latest := max(decided, key=lambda result: result.started, default=None):
+        return ServiceStatusRow(name, *_DECIDED[latest.outcome], latest.started)
     since = site.services[host][name]
     clean = (boot for boot in site.book.boots if (boot.host, boot.verdict) == (host, Verdict.PASS))
     if boots := [boot.at for boot in clean if name not in boot.started_later and since <= boot.at]:

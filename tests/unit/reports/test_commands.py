@@ -6,7 +6,7 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import unquote
-from xml.etree.ElementTree import fromstring
+from xml.etree.ElementTree import Element, fromstring
 
 import pytest
 from hypothesis import HealthCheck, example, given, settings
@@ -20,6 +20,8 @@ from blackstart.reports.drill.allure import render_without_allure
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.findings import store
 from blackstart.reports.findings.tracked_finding import FindingState
+from blackstart.reports.survival.model import ServiceSurvivalRow, ServiceSurvivalTable
+from blackstart.reports.survival.page import add_link
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation.publish import read_report_status, render_page, write_page
 from tests.support.reports.stored_site import INVENTORY, TEXT, StoredSite
@@ -183,6 +185,15 @@ def test_overview_tags_an_overdue_finding(site):
         "OVERDUE"
         in body_of(write_report().read_text()).find(".//*[@class='finding']/h3").itertext()
     )
+
+
+def test_links_of_two_sites_name_their_sites():
+    body, row = Element("body"), ServiceSurvivalRow(host="app", service="shop", results={})
+    for name in ("home", "lab"):
+        add_link(
+            body, ServiceSurvivalTable(site=name, faults=("reboot",), rows=(row,)), with_site=True
+        )
+    assert [link.text.partition(":")[0] for link in body.iter("a")] == ["home", "lab"]
 
 
 def test_every_page_is_reachable_from_every_other_although_the_overview_is_bounded(

@@ -1,6 +1,7 @@
 """Only a recent pass is green, on the page, in ``status``, in the metrics and in Home Assistant."""
 
 import re
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from blackstart.reports.findings import store
 from blackstart.reports.history import record
 from blackstart.reports.history.answers import answer_reboots
 from blackstart.reports.history.proofs import ProofState
+from blackstart.reports.history.verifications import HostVerifyResult, VerifyHistory
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import publish, systemd
 from blackstart.verify.automation.schedule import DrillSchedule, format_service
@@ -99,7 +101,10 @@ def test_failure_that_was_closed_is_unproven_until_its_retest():
     closed = store.closed_by_owner(book, [book.findings[0].id], datetime.now(UTC) - timedelta(1.5))
     store.update_under_lock(store.findings_file(DRILLS, "rack"), lambda _: closed)
     assert_every_view(ProofState.CLOSED, UNPROVEN, needs_attention=True)
-    assert read_status().hosts[0].verdict is UNPROVEN
+    checks = {"pve1": HostVerifyResult(verdict=PASS, at=datetime.now(UTC))}
+    assert (
+        replace(read_status(), verified=VerifyHistory(checks=checks)).hosts[0].verdict is UNPROVEN
+    )
     drilled(1)
     assert read_status().headline.verdict is PASS
 

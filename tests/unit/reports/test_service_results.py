@@ -1,7 +1,7 @@
 """The table of services and the status page show one result for each service and drill."""
 
 import json
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -10,6 +10,7 @@ from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.reports.findings import store
+from blackstart.reports.history import proofs
 from blackstart.verify.automation.publish import render_page
 from tests.support.reports.page_text import service_states, survival_cells
 from tests.support.reports.stored_site import (
@@ -39,6 +40,7 @@ KEPT_WRITES = judged("data-survives", Verdict.PASS, "jobs")
 @pytest.fixture
 def site(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(proofs, "MAX_AGE", timedelta(days=36500))  # the drills have fixed dates
     memory = Path("reports/verify/states/home/app.json")
     memory.parent.mkdir(parents=True)
     names = ("shop.service", "music.service", "ssh.service", "blog-web-1")
@@ -165,6 +167,16 @@ def test_table_keeps_a_failure_that_no_longer_blocks(site):
     change_findings(store.closed_by_owner)
     assert shop() == ("FAIL", UNVERIFIED)
     assert "<small>finding closed</small>" in render_page([INVENTORY], DRILLS)
+
+
+def test_service_is_green_only_after_a_recent_pass(site, monkeypatch):
+    reboot(site)
+    reboot(site, change=failing("shop"))
+    change_findings(store.closed_by_owner)
+    states = views()[1]
+    assert (states["shop"][0], states["music"][0]) == ("unproven", "pass")
+    monkeypatch.setattr(proofs, "MAX_AGE", timedelta(days=90))
+    assert views()[1]["music"][0] == "unproven"
 
 
 def test_boot_that_fails_after_its_drill_counts_against_the_host(site):
