@@ -87,7 +87,7 @@ def service_rows(
             }
     oldest = site.now - max_age(site.intervals.values())
     current = (
-        replace(row, verdict=Verdict.UNPROVEN, text=f"{row.text}, but not recently")
+        replace(row, verdict=Verdict.UNPROVEN, text=f"expired: {row.text}")
         if row.verdict is Verdict.PASS and row.at and row.at < oldest
         else row
         for row in (*_declared_rows(site, host), *rows.values())

@@ -323,7 +323,7 @@ class StoredSiteStatus:
             case _:
                 text, drill = f" {LAPSES[proof.state]}", line.deciding_drill
                 result = "passed" if drill.verdict is PASS else "failed"
-                detail = f"It {result} {format_age(drill.started, self.now)}. Run the drill again."
+                detail = f"it {result} {format_age(drill.started, self.now)}; run the drill again"
         title = drill_title(line.scenario, line.targets) + " (simulated)" * newest.simulated
         return StatusHeadline(proof.verdict, word, title + text, detail, of_drills=True)
 
