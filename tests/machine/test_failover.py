@@ -56,6 +56,7 @@ hostname {name}
 id sshd || useradd -r sshd
 usermod -p '*' root
 mkdir -p /var/lib/www /etc/keepalived
+touch /etc/keepalived/keepalived.config-opts  # the build of Debian 13 requires it
 echo 0.0.0.0 >/var/lib/bind
 cat >/etc/keepalived/keepalived.conf <<END
 vrrp_instance web {{
