@@ -187,7 +187,7 @@ def test_notifications_and_reports_match_the_results_of_ten_scheduled_and_manual
 
     page = Path("page.html").read_text()
     assert "FAIL</span> A fault has not been reverted: reboot on a1</h1>" in page
-    assert "blackstart recover --inventory lab.yaml</code>" in page
+    assert f"blackstart recover --inventory {Path.cwd()}/lab.yaml</code>" in page
     assert "<p>NOT REVERTED: reboot on a1: the drill did not finish: " in page
     assert re.search(r"<p>guest/box recovered in \S+, usually \S+</p>", page)
     assert re.search(
