@@ -40,7 +40,7 @@ EXIT_CODES = {"drill": 0, "verify": 1}
 def store_copies(drill: Path, drills: Path, count: int) -> None:
     """Store copies of a drill for the days before it, with valid journals that form a chain."""
     begin, *entries = journal.read(drill / journal.FILE_NAME).entries
-    link, clock = DrillHashChainLink(1), SimpleNamespace()
+    link, clock = DrillHashChainLink(number=1), SimpleNamespace()
     for days in range(count, 0, -1):
         function, _, target = begin.data["scenario"].partition("[")
         name = f"{function}_{days % SCENARIOS}".removesuffix("_0")
@@ -58,7 +58,7 @@ def store_copies(drill: Path, drills: Path, count: int) -> None:
                 last = writer.write(entry.step, **entry.data | (own if entry is begin else {}))
             writer.close()
             write_summary(copy)
-        link = DrillHashChainLink(link.number + 1, copy.name, last.hash)
+        link = DrillHashChainLink(number=link.number + 1, after=copy.name, hash=last.hash)
 
 
 def run(prefix: list[str], site: Path, command: str) -> Usage:
