@@ -348,14 +348,15 @@ def test_services_start_with_the_node(
     if lacking:
         raise Unproven(f"{services.source} does not list {', '.join(lacking)}")
     also = [name for name in ("pvescheduler",) if name in found]
+    unknown = [it for it in (*needed, *also) if "unknown" in (found[it].enabled, found[it].active)]
     # pvescheduler is ordered after pve-guests, which waits for quorum.
     lacks_quorum = facts.proxmox_cluster and facts.proxmox_cluster.quorate.value is False
     queued = [name for name in also if lacks_quorum and found[name].active == "inactive"]
     units = [
         name
         for name in (*needed, *also)
-        if found[name].enabled not in STARTED_AT_BOOT
-        or (found[name].active != "active" and name not in queued)
+        if found[name].enabled not in (*STARTED_AT_BOOT, "unknown")
+        or (found[name].active not in ("active", "unknown") and name not in queued)
     ]
     wrong = [f"{name} ({found[name].enabled}, {found[name].active})" for name in units]
     masked = [name for name in units if found[name].enabled == "masked"]
@@ -368,6 +369,8 @@ def test_services_start_with_the_node(
         evidence=services.source,
         fix=fix.as_advice(MASKED_BY_ACCIDENT) if masked else fix,
     )
+    if unknown:
+        raise Unproven(f"{services.source} does not report the state of {', '.join(unknown)}")
 
 
 @pytest.mark.claim(severity="warning", breaks="delay")

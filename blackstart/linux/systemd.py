@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 _REPEATED = ("Exec", "EnvironmentFiles", "Listen", "Paths", "Timers")
 """The beginnings of the properties that systemctl prints once for each of their values."""
@@ -15,6 +15,18 @@ _COUPLINGS = (
     *("Conflicts", "ConflictedBy"),
 )
 SIDE_EFFECT_PROPERTIES = (*_HANDLERS, *_ACTIONS, *_COUPLINGS)
+UNIT_STATES = {
+    "LoadState": {"stub", "loaded", "not-found", "bad-setting", "error", "merged", "masked"},
+    "ActiveState": {
+        *("active", "reloading", "refreshing", "inactive", "failed"),
+        *("activating", "deactivating", "maintenance"),
+    },
+    "UnitFileState": {
+        *("", "enabled", "enabled-runtime", "linked", "linked-runtime", "alias", "masked"),
+        *("masked-runtime", "static", "disabled", "indirect", "generated", "transient", "bad"),
+    },
+}
+"""The values of each state of a unit (systemctl(1)). A unit without a file has no file state."""
 NO_SYSTEMD = "offline"
 """The state that systemctl(1) reports if another program is the init system."""
 RUN_WITH_PATH = 'systemd-run --quiet --collect --setenv=PATH="$PATH"'
@@ -45,6 +57,20 @@ def parse_blocks(lines: Iterable[str]) -> list[dict[str, str]]:
         elif not line.strip():
             blocks.append({})
     return [block for block in blocks if block]
+
+
+def require_understood(units: Sequence[Mapping[str, str]], *properties: str) -> None:
+    """Raise ``ValueError`` if a unit has an unknown state, or none has one of the ``properties``.
+
+    systemctl prints a requested property even if it is empty, and omits one that it does not know.
+    """
+    for name in properties:
+        if not any(name in unit for unit in units):
+            raise ValueError(f"systemctl shows no unit with the property {name}")
+    for unit in units:
+        for name, known in UNIT_STATES.items():
+            if name in unit and unit[name] not in known:
+                raise ValueError(f"unknown {name} {unit[name]!r:.40} of {unit.get('Id')}")
 
 
 def parse_properties(lines: Iterable[str]) -> dict[str, str]:

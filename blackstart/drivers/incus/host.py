@@ -21,7 +21,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import DriverError
-from blackstart.linux.systemd import listed_units, parse_blocks
+from blackstart.linux.systemd import listed_units, parse_blocks, require_understood
 from blackstart.model.hosts.units import TRUENAS_MIDDLEWARE_UNIT
 from blackstart.model.hypervisors.incus_guests import (
     CLUSTERED,
@@ -275,8 +275,7 @@ def _parse_units(lines: Lines) -> Iterator[IncusSystemdUnit]:
     A unit that is not enabled still starts if a target wants or requires it.
     """
     units = parse_blocks(lines)
-    if not units:
-        raise ValueError("systemctl lists no units")
+    require_understood(units, "UnitFileState")
     for unit in units:
         state = unit.get("UnitFileState", "")
         wanting = listed_units(unit, "WantedBy", "RequiredBy")

@@ -10,6 +10,7 @@ from typing import Any
 
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import Rejected
+from blackstart.model.hosts.raid_status import POOL_HEALTHS
 from blackstart.model.hypervisors.proxmox_facts import (
     BackupJob,
     LvmThinPool,
@@ -27,6 +28,7 @@ from blackstart.model.hypervisors.proxmox_facts import (
     ZfsPool,
 )
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
+from blackstart.model.values.vocabulary import require_known
 from blackstart.runtime.redaction import mask
 
 _NEVER_KEPT = frozenset(
@@ -244,12 +246,13 @@ def _resolve_mountpoint(value: str, path: str | None) -> str | None:
 
 def parse_storage_state(entry: Json) -> ProxmoxStorageState:
     """Parse the state and usage of one entry of ``/nodes/NODE/storage``."""
+    enabled = parse_boolean(entry.get("enabled", 1))
     return ProxmoxStorageState(
         name=str(entry["storage"]),
         kind=str(entry.get("type", "")),
         content=split_list(entry.get("content")),
-        enabled=parse_boolean(entry.get("enabled", 1)),
-        active=parse_boolean(entry.get("active")),
+        enabled=enabled,
+        active=None if enabled and "active" not in entry else parse_boolean(entry.get("active")),
         total=parse_integer(entry.get("total")) or 0,
         used=parse_integer(entry.get("used")) or 0,
         available=parse_integer(entry.get("avail")) or 0,
@@ -307,14 +310,12 @@ def parse_volume(entry: Json) -> ProxmoxVolume:
 
 def parse_zfs_pool(entry: Json) -> ZfsPool:
     """Parse one ZFS pool of ``/nodes/NODE/disks/zfs``."""
-    return ZfsPool(name=str(entry["name"]), health=str(entry.get("health", "unknown")))
+    health = require_known(str(entry["health"]), POOL_HEALTHS, "pool health")
+    return ZfsPool(name=str(entry["name"]), health=health)
 
 
 def parse_thin_pools(entries: Iterable[Json]) -> tuple[LvmThinPool, ...]:
-    """Parse the LVM thin pools of ``/nodes/NODE/disks/lvmthin``.
-
-    A pool without a size counts as full, so that it cannot pass a check.
-    """
+    """Parse the LVM thin pools of ``/nodes/NODE/disks/lvmthin``. Raises ``Rejected``."""
     return tuple(
         LvmThinPool(
             name=f"{entry.get('vg', '?')}/{entry['lv']}",
@@ -327,7 +328,9 @@ def parse_thin_pools(entries: Iterable[Json]) -> tuple[LvmThinPool, ...]:
 
 def _used_fraction(part: object, whole: object) -> float:
     used, size = parse_integer(part), parse_integer(whole)
-    return 1.0 if used is None or not size else used / size
+    if used is None or not size:
+        raise Rejected("the node lists a thin pool without its size or usage")
+    return used / size
 
 
 # --- Nodes, guests and jobs
@@ -488,7 +491,7 @@ def parse_quorum_device(answer: Json) -> QuorumDevice | None:
         return None
     host, _, port = str(answer.get("QNetd host", "")).rpartition(":")
     return QuorumDevice(
-        state=str(answer.get("State", "unknown")),
+        state=str(answer["State"]),
         algorithm=str(answer.get("Algorithm", "")),
         host=(host or port).strip("[]"),
     )

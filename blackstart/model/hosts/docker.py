@@ -6,6 +6,12 @@ from typing import Literal
 
 from blackstart.model.values.observed import Record, stored_keys
 
+CONTAINER_STATES = frozenset(
+    {"created", "running", "paused", "restarting", "removing", "exited", "dead"}
+    | {"configured", "initialized", "stopping", "stopped"}  # Podman behind Docker's command
+)
+RESTART_POLICIES = frozenset({"no", "never", "always", "unless-stopped", "on-failure"})
+
 
 def inspect_format(fields: Iterable[str]) -> str:
     """Return a quoted ``docker inspect --format`` template that prints the fields as JSON."""

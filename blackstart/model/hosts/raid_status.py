@@ -3,11 +3,17 @@
 import re
 from collections.abc import Sequence
 
+from blackstart.model.values.vocabulary import require_known
 from blackstart.runtime.redaction import mask_and_shorten
 lazy from blackstart.model.hosts.storage import MultiDiskPool, RaidArray
 
 SYNOLOGY = "system: Synology"
 """The line that follows the arrays of a Synology NAS."""
+POOL_HEALTHS = (
+    *("ONLINE", "DEGRADED", "FAULTED", "OFFLINE", "REMOVED", "UNAVAIL", "SUSPENDED", "SPLIT"),
+    *("TRANSITIONING", "UNKNOWN"),
+)
+"""The states of a ZFS pool (zpoolconcepts(7)), which the other kinds of pool are mapped to."""
 _ARRAY = re.compile(r"^(md\S*) : (\S+)(?: \([\w-]+\))*(?: (raid\d+|linear)\b)?")
 # The container of a firmware RAID's metadata, which is not an array and is always inactive.
 _CONTAINER = re.compile(r" super external:[^/]")
@@ -20,6 +26,7 @@ _SYSTEM_ARRAYS = ("md0", "md1")
 """A Synology's system and swap mirrors, which have a slot for each bay, filled or not."""
 # NVMe caches and the disks of expansion units (sdga) hold no copy of the system.
 _DISK_IN_BAY = re.compile(r" (sd[a-z](?=\d)|(?:sata|sas)\d+(?=p))p?\d+\[")
+_REDUNDANT = ("raid1", "raid4", "raid5", "raid6", "raid10")
 _MEMBERS = re.compile(r"\[(\d+)/(\d+)\]")
 # PENDING is an array that has not been written yet (md(4)).
 _WORK = re.compile(r"\b(resync|recovery|reshape|check|repair)\s*=(?!\s*PENDING)")
@@ -33,9 +40,8 @@ def read_arrays(lines: Sequence[str]) -> tuple[RaidArray, ...]:
         named, counted = _ARRAY.match(line), _MEMBERS.search(line)
         if named:
             level = named[3] or ""
-            found.append(
-                RaidArray(name=named[1], state=named[2], failed="(F)" in line, level=level)
-            )
+            state = require_known(named[2], ("active", "inactive", "broken"), "array state")
+            found.append(RaidArray(name=named[1], state=state, failed="(F)" in line, level=level))
         elif found and _CONTAINER.search(line):
             found.pop()
         elif found and counted:
@@ -49,12 +55,15 @@ def read_arrays(lines: Sequence[str]) -> tuple[RaidArray, ...]:
             found[-1] = found[-1].model_copy(update={"work": working[1]})
     if lines and not lines[0].startswith("Personalities"):
         raise ValueError(mask_and_shorten(lines[0], 80))
+    for array in found:
+        if array.state == "active" and array.level in _REDUNDANT and array.disks is None:
+            raise ValueError(f"{array.name} has no count of its disks")
     return tuple(found)
 
 
 def read_pool(line: str) -> MultiDiskPool:
     """Parse a storage pool's health from a ``KIND HEALTH NAME`` line. Raises ``ValueError``."""
     kind, health, name = line.split(None, 2)
-    if kind not in ("zfs", "btrfs", "lvm") or not health.isupper():
+    if kind not in ("zfs", "btrfs", "lvm") or health not in POOL_HEALTHS:
         raise ValueError(mask_and_shorten(line, 80))
     return MultiDiskPool(kind=kind, name=name, health=health)

@@ -13,6 +13,7 @@ from blackstart.drivers.base import Clock, CommandRunner
 from blackstart.drivers.sections import (
     ScriptSection,
     ShellScriptFile,
+    UnexpectedOutputError,
     builtin_section,
     only_if_installed,
     require_outputs,
@@ -172,7 +173,11 @@ def _inhibitor_work(lines: Lines) -> Iterator[RunningHostJob]:
 
     Root may ignore ``block`` up to systemd 256, and ``block-weak`` from 257, but both protect work.
     """
-    for operations, holder, reason, mode, pid in _INHIBITOR.findall("".join(lines)):
+    reply = "".join(lines)
+    locks = _INHIBITOR.findall(reply)
+    if reply and reply.split()[:2] != ["a(ssssuu)", str(len(locks))]:
+        raise UnexpectedOutputError("logind's list of inhibitors was not understood")
+    for operations, holder, reason, mode, pid in locks:
         if "shutdown" in operations.split(":") and mode in ("block", "block-weak"):
             text = f"{holder} (pid {pid}) blocks a shutdown: {reason}".encode()
             yield RunningHostJob(
@@ -280,9 +285,7 @@ def _zfs_problems(lines: Lines) -> list[str]:
 
 
 def _btrfs_problems(lines: Lines) -> list[str]:
-    found = []
-    for line in lines:
-        match = _BTRFS_ERRORS.match(line.strip())
-        if match and int(match[3]):
-            found.append(f"{match[1]} has {match[3]} {match[2]}")
-    return found
+    counters = [match for line in lines if (match := _BTRFS_ERRORS.match(line.strip()))]
+    if lines and not counters:
+        raise UnexpectedOutputError.quoting(lines[0])
+    return [f"{match[1]} has {match[3]} {match[2]}" for match in counters if int(match[3])]

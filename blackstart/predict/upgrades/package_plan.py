@@ -120,7 +120,17 @@ DISTRIBUTIONS = ("Debian", "Debian Backports", "Ubuntu", "Proxmox", "Raspbian")
 """The origins whose code names denote OS releases. Other vendors name their suites freely."""
 _INSTALLED = re.compile(r"Inst (\S+) (?:\[(\S+)\] )?\((\S+) (.*?) ?\[([\w-]+)\]\)")
 _REMOVED = re.compile(r"(?:Remv|Purg) (\S+)(?: \[(\S+)\])?")
-_COUNTED = re.compile(r"\d+ upgraded, \d+ newly installed")
+_COUNTED = re.compile(r"(\d+) upgraded, (\d+) newly installed(?:.* (\d+) to remove)?")
+
+
+def _has_counted_steps(output: Sequence[str]) -> bool:
+    """Return whether apt's plan has a summary, and a step of each kind that it counts."""
+    summary = next(filter(None, map(_COUNTED.match, output)), None)
+    if summary is None:
+        return False
+    upgraded, installed, removed = map(int, summary.groups("0"))
+    expected = ((upgraded + installed, _INSTALLED), (removed, _REMOVED))
+    return all(any(map(step.match, output)) for count, step in expected if count)
 
 
 def _parse_apt_plan(rows: Rows, lines: Sequence[str]) -> UpgradePlan:
@@ -139,7 +149,7 @@ def _parse_apt_plan(rows: Rows, lines: Sequence[str]) -> UpgradePlan:
     if not own or "VERSION_ID" not in system:  # Debian testing and unstable are not releases
         suites = {}
     output, failed = rows["plan"], rows["status"] != ["0"]
-    if not failed and not any(map(_COUNTED.match, output)):
+    if not failed and not _has_counted_steps(output):
         raise UnexpectedOutputError(_format_error(output))
     errors = [it for it in output if it.startswith("E: ") or "Depends: " in it or "Breaks: " in it]
     if failed and (not errors or any("Permission denied" in it for it in errors)):

@@ -18,9 +18,10 @@ def units(rows: list[str]) -> dict[str, list[str]]:
             "LoadState": "masked" if state == "masked" else "loaded",
             "ActiveState": ACTIVE.get(sub, "active"),
             "SubState": sub,
-            "UnitFileState": state,
+            "UnitFileState": "" if state == "-" else state,
             "FragmentPath": f"{place}/{name}",
             "NeedDaemonReload": "no",
+            **dict.fromkeys(("WantedBy", "RequiredBy", "After"), ""),
             **{
                 key: value.replace(",", " ") for key, _, value in (it.partition("=") for it in more)
             },

@@ -147,6 +147,9 @@ class TestClusters:
         given = site(node(services=seen(SERVICES[:1], "api services")))
         assert_unproven(FILES, UNIT, given, "does not list pve-cluster")
 
+    def test_cluster_service_check_is_unproven_for_an_unreported_state(self) -> None:
+        assert_unproven(FILES, UNIT, site(units(pvedaemon=("unknown", "unknown"))))
+
     def test_storage_check_is_unproven_for_an_empty_storage_list(self) -> None:
         given = site(node(storages=seen((), "api a1 storage")))
         assert_unproven(

@@ -64,7 +64,9 @@ def only_disk(path: str, transport: str | None) -> HostBootFacts:
     given = {
         **answers(),
         "devices": ScriptSectionOutput(lines=(json.dumps({"blockdevices": [disk]}),)),
-        "units": ScriptSectionOutput(lines=("Id=x.service", *UNITS.split("\n")[1:9])),
+        "units": ScriptSectionOutput(
+            lines=("Id=x.service", *UNITS.split("\n")[1:9], "RequiredBy=", "After=")
+        ),
     }
     return parse_boot_facts("a1", given)
 

@@ -90,6 +90,7 @@ def test_raid_resync_is_parsed_as_running_maintenance_unless_its_state_is_pendin
     lines = (
         "Personalities : [raid1]",
         "md0 : active (auto-read-only) raid1 sda1[0] sdb1[1]",
+        "      1048512 blocks super 1.2 [2/2] [UU]",
         f"      resync={word}",
     )
     assert bool(parse_running_maintenance({**IDLE, "arrays": lines})) is works

@@ -116,9 +116,22 @@ def test_a_store_that_is_disabled_elsewhere_tells_no_size() -> None:
     assert (found.active, found.enabled, found.share_used) == (False, False, 0.0)
 
 
-def test_a_thin_pool_that_tells_no_size_is_full() -> None:
-    (found,) = responses.parse_thin_pools([{"lv": "data", "vg": "pve", "used": 1}])
-    assert (found.name, found.used, found.metadata_used) == ("pve/data", 1.0, 1.0)
+def test_an_enabled_storage_without_a_state_is_not_known_to_be_inactive() -> None:
+    assert responses.parse_storage_state({"storage": "s", "enabled": 1}).active is None
+
+
+@pytest.mark.parametrize(
+    ("parse", "response"),
+    [
+        (responses.parse_thin_pools, [{"lv": "data", "vg": "pve", "used": 1}]),
+        (responses.parse_zfs_pool, {"name": "tank"}),
+        (responses.parse_zfs_pool, {"name": "tank", "health": "Healthy"}),
+        (responses.parse_quorum_device, {"Algorithm": "LMS", "Status": "Connected"}),
+    ],
+)
+def test_a_response_without_a_known_state_is_rejected(parse: Any, response: Any) -> None:
+    with pytest.raises(Rejected), responses.reject_malformed("api"):
+        parse(response)
 
 
 def test_pending_changes_without_their_secrets() -> None:

@@ -105,9 +105,11 @@ def _parse_config(lines: Iterable[str]) -> tuple[dict[int, _CorosyncNode], dict[
 def _parse_quorum(lines: Lines | list[str]) -> _CorosyncQuorum:
     pairs = (line.partition(":") for line in lines)
     fields = {key.strip(): value.split()[0] for key, _, value in pairs if value.split()}
-    return _CorosyncQuorum(
-        fields, {int(row[1], 0): int(row[2]) for row in map(_ROW.match, lines) if row}
-    )
+    votes = {int(row[1], 0): int(row[2]) for row in map(_ROW.match, lines) if row}
+    # If corosync does not respond, the tool prints only an error, on the other stream.
+    if any(lines) and fields.get("Quorate") not in (("Yes", "No") if votes else ("No",)):
+        raise ValueError("corosync-quorumtool shows no quorum state or no members")
+    return _CorosyncQuorum(fields, votes)
 
 
 def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:

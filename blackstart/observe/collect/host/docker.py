@@ -22,6 +22,8 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.model.hosts.docker import (
+    CONTAINER_STATES,
+    RESTART_POLICIES,
     ComposeDefinition,
     ContainerStarterUnit,
     DockerContainer,
@@ -30,6 +32,7 @@ from blackstart.model.hosts.docker import (
 )
 from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
+from blackstart.model.values.vocabulary import require_known
 from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, Lines
 from blackstart.runtime.redaction import mask_and_shorten, mask_output
 
@@ -158,8 +161,8 @@ def _parse_container(
     network_mode, _, network_target = (network or "").partition(":")
     return DockerContainer(
         name=name.lstrip("/"),
-        state=state,
-        restart_policy=policy or "no",
+        state=require_known(state, CONTAINER_STATES, "container state"),
+        restart_policy=require_known(policy or "no", RESTART_POLICIES, "restart policy"),
         project=project or "",
         service=service or "",
         files=absolute_compose_files(named, directory or ""),

@@ -190,6 +190,8 @@ sort -u | while IFS='|' read -r project directory files environment; do
         { refused; continue; }
     how='--hash *'; said=$(compose -p "$project" --project-directory "$directory" "$@" 2>&1) ||
         { refused; continue; }
+    # Empty output stands for a project without services.
+    understood=no; [ -n "$said" ] || understood=yes
     IFS='
 '; for line in $said; do
         case $line in
@@ -197,9 +199,10 @@ sort -u | while IFS='|' read -r project directory files environment; do
             line=${line%%' variable is not set.'*}; line=${line##*' '}; line=${line#'\'}
             line=${line#'"'}; line=${line%'"'}; printf 'unset %s\n' "${line%'\'}" ;;
         ''|*[!A-Za-z0-9._\ -]*) ;;
-        *) printf 'service %s\n' "$line" ;;
+        *) printf 'service %s\n' "$line"; understood=yes ;;
         esac
     done
+    [ $understood = yes ] || echo unreadable
 done
 
 #: starters
@@ -220,7 +223,7 @@ exec grep -HoE -e '^WorkingDirectory=.*' -e '--name[= ]+[^[:space:]]+' \
 # before version 23, which cannot validate, Python parses the file. No value is printed, as some are
 # secret.
 said=$(systemctl show --property=ExecStart --value docker.service) || exit
-case $said in *'argv[]='*) ;; *) exit 0 ;; esac
+case $said in '') exit 0 ;; *'argv[]='*) ;; *) echo 'systemctl shows ExecStart without argv' >&2; exit 1 ;; esac
 said=${said#*'argv[]='}; said=${said%%' ;'*}; first=${said%%' '*}; file=/etc/docker/daemon.json
 PATH=$PATH:/usr/sbin:/sbin; own=$(command -v dockerd); set -f; set --; host=no
 for word in ${said#"$first"}; do

@@ -40,6 +40,9 @@ printf '%s\n' "$rules"
 #: firewall
 shown=$(systemctl show --no-pager -p Id,UnitFileState,ExecStart nftables.service ufw.service \
     netfilter-persistent.service iptables.service ip6tables.service) || exit
+case $shown in ''|*Id=*UnitFileState=*|*UnitFileState=*Id=*) ;; *)
+    echo 'systemctl shows no unit with the properties Id and UnitFileState' >&2; exit 1 ;;
+esac
 nl='
 '
 enabled='' nft_file=''
@@ -71,6 +74,8 @@ rules() { grep -hsE '^(\*|:|-[APN] )' "$@" | sed -E 's/ -m comment --comment ("[
 live_rules() {
     if [ "$1" = 4 ]; then live=$(iptables -w 2 -t filter -S); else live=$(ip6tables -w 2 -t filter -S); fi ||
         { echo 'unchecked the live rules cannot be listed'; return 1; }
+    # A listing has the policy of each built-in chain, even without rules.
+    case $live in *'-P INPUT '*) ;; *) echo 'unchecked the live rules were not understood'; return 1 ;; esac
     tag=live; printf '%s\n' "$live" | rules -; tag=saved
 }
 adds='ip6?tables .*-[AI] INPUT|ip6?tables-restore'

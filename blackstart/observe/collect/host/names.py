@@ -1,6 +1,7 @@
 """Read a host's name and its DNS resolvers (hosts(5), resolv.conf(5))."""
 
 from collections.abc import Mapping
+from ipaddress import ip_address
 from typing import Any
 
 from blackstart.drivers.sections import shell_section
@@ -49,9 +50,10 @@ def parse_hosts_with_persistence(files: Files) -> tuple[EtcHostsLine, ...]:
 def read_own_name(lines: Lines) -> ResolvedHostname:
     """Parse the host's name, and the addresses that getent(1) resolves it to."""
     name, *rest = lines
-    return ResolvedHostname(
-        name=name, addresses=tuple(dict.fromkeys(line.split()[0] for line in rest))
-    )
+    addresses = tuple(dict.fromkeys(line.split()[0] for line in rest))
+    for address in addresses:
+        ip_address(address)  # raises ValueError for any other text
+    return ResolvedHostname(name=name, addresses=addresses)
 
 
 def read_resolvers(files: Files) -> Lines:

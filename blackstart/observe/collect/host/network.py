@@ -13,6 +13,7 @@ from blackstart.model.hosts.network import BridgePortVlans, Nic
 from blackstart.model.hosts.units import TUNNEL_INTERFACE_KINDS
 from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed
+from blackstart.model.values.vocabulary import require_known
 from blackstart.observe.collect.host.hooks import HOOKS, boot_statements, brings_interface_up
 from blackstart.observe.collect.host.subject import (
     FactParser,
@@ -32,6 +33,7 @@ _UDEV_NAME = re.compile(r'\bNAME:?="([^"]+)"')
 # Of two files with the same name, the one in the first directory counts (sysctl.d(5)).
 SETTINGS = ("/etc/sysctl.d", "/run/sysctl.d", "/usr/local/lib/sysctl.d", "/usr/lib/sysctl.d")
 _NONLOCAL = re.compile(r"^-?net[./]ipv(4|6)[./]ip_nonlocal_bind\s*=\s*(\d+)")
+_LINK_STATES = ("UNKNOWN", "NOTPRESENT", "DOWN", "LOWERLAYERDOWN", "TESTING", "DORMANT", "UP")
 _EVERYWHERE = re.compile(r"0+:")
 _MAPPED = "0000000000000000FFFF0000"
 """The prefix of an IPv4-mapped address in /proc/net/tcp6."""
@@ -67,11 +69,10 @@ def parse_interfaces(lines: Sequence[str]) -> tuple[Nic, ...]:
 
     Raises ``ValueError`` or ``KeyError`` for invalid input.
     """
-    cards = tuple(
-        _parse_interface(item)
-        for item in _parse_json_list(lines)
-        if item and item["link_type"] != "loopback"
-    )
+    links = [*filter(None, _parse_json_list(lines))]
+    if not links:
+        raise ValueError("ip lists no interface, not even the loopback")
+    cards = tuple(_parse_interface(item) for item in links if item["link_type"] != "loopback")
     # A VRRP address is added to a machine that has another address, so a sole address is not one.
     own = [it for card in cards if not card.kind for it in card.addresses if ":" not in it]
     return tuple(
@@ -94,7 +95,7 @@ def parse_bridge_vlans(lines: Sequence[str]) -> dict[str, BridgePortVlans]:
     for port in _parse_json_list(lines):
         vlans: list[int] = []
         untagged = None
-        for item in port.get("vlans", ()):
+        for item in port["vlans"] if port.keys() - {"ifname"} else ():
             vlans += range(item["vlan"], item.get("vlanEnd", item["vlan"]) + 1)
             if "PVID" in item.get("flags", ()):
                 untagged = item["vlan"]
@@ -208,10 +209,11 @@ def _parse_interface(item: dict[str, Any]) -> Nic:
     info = item.get("linkinfo", {})
     data = info.get("info_data", {})
     kind = info.get("info_kind", "")
+    state = require_known(item["operstate"], _LINK_STATES, "link state")
     return Nic(
         name=item["ifname"],
         kind=kind,
-        up="UP" in item["flags"] and item["operstate"] in ("UP", "UNKNOWN"),
+        up="UP" in item["flags"] and state in ("UP", "UNKNOWN"),
         # Ports of a bond share its address.
         mac=item.get("permaddr") or item.get("address", ""),
         other_names=tuple(item.get("altnames", ())),
@@ -234,7 +236,8 @@ def _parse_interface(item: dict[str, Any]) -> Nic:
 
 
 def _address_entries(item: dict[str, Any]) -> Iterator[dict[str, Any]]:
-    return (address for address in item["addr_info"] if "local" in address)
+    """Return the addresses of a link. ip prints an empty object for one that it filters out."""
+    return filter(None, item["addr_info"])
 
 
 def _annotated_interfaces(reader: FactParser) -> Observed[tuple[Nic, ...]]:

@@ -79,6 +79,9 @@ def parse_runtime_only_openings(lines: Lines) -> Lines:
 
 
 def _parse_zone_openings(lines: Lines) -> set[tuple[str, str, str]]:
+    # Each zone has these lines, even if they are empty.
+    if missing := {"services", "ports"} - {line.strip().partition(":")[0] for line in lines}:
+        raise UnexpectedOutputError(f"firewall-cmd lists no zone with {min(missing)}")
     found, zone = set(), ""
     for line in lines:
         if match := _ZONE.match(line):

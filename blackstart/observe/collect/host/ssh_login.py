@@ -20,6 +20,7 @@ from blackstart.drivers.sections import (
 )
 from blackstart.model.hosts.access import SshLoginAfterReboot, SshLoginObstacle
 from blackstart.model.values.observed import Observed
+from blackstart.model.values.vocabulary import require_known
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
 
@@ -36,6 +37,18 @@ _REFUSING = {
     "refuseconnection": ("RefuseConnection", "yes"),
 }
 """The sshd settings, with their values, that keep a login from running commands."""
+_CHOICES = {
+    "permitrootlogin": (
+        "yes",
+        "no",
+        "prohibit-password",
+        "without-password",
+        "forced-commands-only",
+    ),
+    "pubkeyauthentication": ("yes", "no"),
+    "passwordauthentication": ("yes", "no"),
+    "strictmodes": ("yes", "no"),
+}
 
 
 @dataclass
@@ -157,6 +170,8 @@ def read_login(lines: Lines) -> SshLoginAfterReboot:
     """
     if lines in ((), ("invalid",), ("unprivileged",)):
         return SshLoginAfterReboot.model_validate({"state": lines[0] if lines else "absent"})
+    if lines[-1].startswith("unknown "):
+        raise UnexpectedOutputError(f"sshd {lines[-1].removeprefix('unknown ')}")
     starts = [index for index, line in enumerate(lines) if not index or line.startswith("login ")]
     logins = [_read_one_login(lines[start:end]) for start, end in pairwise([*starts, len(lines)])]
     return next((login for login in logins if login.obstacles), logins[0])
@@ -183,6 +198,8 @@ def _read_one_login(lines: Lines) -> SshLoginAfterReboot:
     has_listener = "listenaddress" in login.config or "socket" in login.flags
     if not (login.config and has_listener):
         raise UnexpectedOutputError("sshd -T printed no listenaddress, so it was not understood")
+    for key in _CHOICES.keys() & login.config.keys():
+        require_known(login.value(key), _CHOICES[key], key)
     obstacles = tuple(
         SshLoginObstacle(problem=it, setting=key) for it, key in _login_obstacles(login)
     )

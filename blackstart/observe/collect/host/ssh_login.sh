@@ -101,11 +101,18 @@ examine() {
 choose_login() { login=$1 client=$2 address=$3 port=$4 method=$5; }
 examine_login() {
     client_name=$client
-    effective "$@" || { echo invalid; return 1; }
+    effective "$@" || {
+        if "$program" "$@" -t >/dev/null 2>&1; then echo 'unknown -T fails, although -t accepts the configuration'
+        else echo invalid; fi
+        return 1
+    }
     case $config in *'usedns yes'*)
         for line in $(getent hosts "$client" | tr -s ' ' | cut -d ' ' -f 2); do client_name=$line; done
         effective "$@" ;;
     esac
+    for key in authorizedkeysfile permitrootlogin pubkeyauthentication passwordauthentication strictmodes; do
+        case $nl$config in *"$nl$key "*) ;; *) echo "unknown -T printed no $key"; return 1 ;; esac
+    done
     echo "login $login $client $client_name $address $port"
     [ "$method" = publickey ] || echo password
     IFS=' '

@@ -86,6 +86,8 @@ def read_datasets(lines: Lines) -> tuple[EncryptedDataset, ...]:
         word, key, name = line.split(" ", 2)
         if word in ("noauto", "locked", "uncached", "unscanned", "unstored"):
             continue
+        if word == "unknown":
+            raise ValueError(f"unknown key location {mask_and_shorten(key, 40)!r}")
         found.append(
             EncryptedDataset(
                 name=name, key=key, key_exists=_WORDS[word], uses_passphrase=word != "fed"

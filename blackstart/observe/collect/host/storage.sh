@@ -7,8 +7,9 @@ zfs get -H -o value,name -t filesystem,volume keylocation | while read -r key da
     case $key in
     none|-) continue ;;
     file://*) [ -e "${key#file://}" ] && word=there || { hidden "${key#file://}"; word=gone; } ;;
-    *) word=asked
+    prompt|*://*) word=asked
         case $(zfs get -H -o value keyformat "$dataset") in hex|raw) word=fed ;; esac ;;
+    *) printf 'unknown %s %s\n' "$key" "$dataset"; continue ;;
     esac
     # A raw received backup has no key loaded: it is not in use here, now or after a boot.
     [ "$word" = there ] || [ "$(zfs get -H -o value keystatus "$dataset")" != unavailable ] ||

@@ -8,6 +8,10 @@
 # cannot show (systemd.unit(5), systemd.service(5), systemd.exec(5)). The result stays on the host:
 # it contains command lines and environment variables.
 shown=$(systemctl show --no-pager -p Id,Names,SubState,MainPID,Transient @UNITS@) || exit
+# Without these properties, it would seem that no service runs.
+[ -z "$shown" ] || for key in Id SubState MainPID; do
+    case $shown in *"$key="*) ;; *) echo "systemctl shows no unit with the property $key" >&2; exit 1 ;; esac
+done
 records=$({
     for place in /etc/systemd/system.control /run/systemd/generator.early /etc/systemd/system \
         /etc/systemd/system.attached /run/systemd/system /run/systemd/generator \

@@ -15,10 +15,12 @@ from blackstart.drivers.sections import (
 from blackstart.linux.mounts import NFS_TYPES
 from blackstart.linux.systemd import (
     SIDE_EFFECT_PROPERTIES,
+    UNIT_STATES,
     has_restart_side_effects,
     listed_units,
     parse_blocks,
     relative_timer_interval,
+    require_understood,
 )
 from blackstart.model.hosts.boot import EmergencyShellFacts
 from blackstart.model.hosts.units import (
@@ -28,6 +30,7 @@ from blackstart.model.hosts.units import (
     LoadedSystemdUnit,
 )
 from blackstart.model.values.observed import Observed, propagate_unknown
+from blackstart.model.values.vocabulary import require_known
 from blackstart.observe.collect.host.state import FAILED, parse_failed_units
 from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic
 
@@ -68,10 +71,9 @@ def read_units(lines: Sequence[str]) -> tuple[LoadedSystemdUnit, ...]:
     Raises ``ValueError`` or ``KeyError`` for invalid input, including empty output, since every
     systemd has units.
     """
-    units = {unit.name: unit for unit in map(_parse_unit, parse_blocks(lines))}
-    if not units:
-        raise ValueError("systemctl lists no units")
-    return tuple(units.values())
+    blocks = parse_blocks(lines)
+    require_understood(blocks, "Id", "WantedBy", "RequiredBy", "After")
+    return tuple({unit.name: unit for unit in map(_parse_unit, blocks)}.values())
 
 
 def read_unit_files(lines: Sequence[str]) -> dict[str, str]:
@@ -79,7 +81,7 @@ def read_unit_files(lines: Sequence[str]) -> dict[str, str]:
     found = {}
     for line in lines:
         name, state, *_ = line.split()
-        found[name] = state
+        found[name] = require_known(state, UNIT_STATES["UnitFileState"], "unit file state")
     if ALWAYS_THERE not in found:
         raise ValueError(f"systemctl does not list {ALWAYS_THERE}, which every systemd host has")
     return found

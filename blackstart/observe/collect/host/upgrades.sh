@@ -43,6 +43,7 @@ if [ -n "$old" ] && ! grep -qs '"min-api-version"' /etc/docker/daemon.json &&
 fi
 [ $# -gt 0 ] || exit 0
 policy=$(apt-cache -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= policy "$@") || exit
+case $policy in *Installed:*Candidate:*) ;; *) echo 'apt-cache policy names no candidate' >&2; exit 1 ;; esac
 printf '%s\n' "$policy" | while read -r key value; do
     case $key$value in
     *table:) ;;

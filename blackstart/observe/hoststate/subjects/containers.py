@@ -7,7 +7,9 @@ from datetime import datetime
 from typing import Any
 
 from blackstart.drivers.sections import ShellScriptFile, only_if_installed, shell_section
+from blackstart.model.hosts.docker import CONTAINER_STATES
 from blackstart.model.results.fixes import Fix
+from blackstart.model.values.vocabulary import require_known
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
@@ -91,7 +93,7 @@ def _parse_containers(lines: Lines) -> dict[str, ContainerState]:
             name=name.lstrip("/"),
             image=image,
             image_id=image_id.rpartition(":")[2][:DIGEST_DIGITS],
-            status=status,
+            status=require_known(status, CONTAINER_STATES, "container state"),
             health=health,
             restarts=restarts,
             age_s=age_s,

@@ -18,6 +18,7 @@ from blackstart.linux.systemd import (
     parse_blocks,
     quote_units,
     relative_timer_interval,
+    require_understood,
 )
 from blackstart.model.repairs.units import SETUP_COMMAND, as_user, enable_linger, sets_up_host
 from blackstart.model.results.fixes import Fix
@@ -207,6 +208,7 @@ def _parse_units(lines: Lines) -> SystemdState:
     manager, *shown = parse_blocks(line for line in lines if not line.startswith(RESTARTED))
     if not shown:
         raise UnreadableHostStateError("systemd lists no units")
+    require_understood(shown)
     clock, state = _read_clock(manager, shown), manager["SystemState"]
     # systemd calls itself starting for as long as any job is queued, as in a restart loop.
     targets = [it["ActiveState"] for it in shown if it["Id"].endswith(".target")]

@@ -103,6 +103,18 @@ def test_a_node_without_quorum_blames_only_itself():
     ]
 
 
+@pytest.mark.parametrize(
+    "output",
+    [
+        ALONE.replace("Quorate:", "Has quorum:"),
+        ALONE.replace("No\n", "Yes\n").replace("3          1 pve3", "pve3 3 1"),
+    ],
+)
+def test_a_quorum_report_that_is_not_understood_blames_no_node(output):
+    with pytest.raises(ValueError, match="corosync-quorumtool"):
+        merged({"pve3": output})
+
+
 def test_a_node_that_is_read_alone_and_has_not_rejoined_does_not_blame_its_peers():
     before = merged({"pve3": outputs("link1-cut")["pve3"]})
     changes = compare_cluster(before, [merged({"pve3": ALONE})])

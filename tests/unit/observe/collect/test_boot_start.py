@@ -349,7 +349,7 @@ def test_a_unit_that_fstab_requires_is_asked_for_by_its_name_alone(tmp_path: Pat
 
 def test_options_of_nfs_mounts_are_read_and_logins_stay_on_the_host(tmp_path: Path) -> None:
     common = "LoadState=loaded\nActiveState=inactive\nSubState=dead\nUnitFileState=\n"
-    common += "FragmentPath=\nNeedDaemonReload=no\n"
+    common += "FragmentPath=\nNeedDaemonReload=no\nWantedBy=\nRequiredBy=\nAfter=\n"
     mounts = {
         "a": ("nfs", "vers=3,hard,user"),
         "b": ("cifs", "password=hunter2"),

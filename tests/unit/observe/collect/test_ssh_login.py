@@ -99,6 +99,20 @@ def test_a_locked_account_is_refused_only_without_pam():
     assert ssh_login.read_login((*lines, "config usepam no")).obstacles
 
 
+@pytest.mark.parametrize(
+    "convert",
+    [
+        "grep -vi ^authorizedkeysfile",
+        "grep -vi ^permitrootlogin",
+        "sed 's/^strictmodes no/strictmodes off/I'",
+        "{ case $* in *-T*) exit 1 ;; esac; }",
+    ],
+)
+def test_a_listing_that_is_not_understood_gives_no_verdict(tmp_path, convert):
+    with pytest.raises(ValueError, match=r"sshd -T|strictmodes"):
+        obstacles(tmp_path, "", convert=convert)
+
+
 def test_each_login_is_evaluated(tmp_path):
     logins = [LOGIN.replace("root", "nobody").replace("publickey", "password"), LOGIN]
     assert obstacles(tmp_path, "AllowUsers nobody", logins=logins) == ["AllowUsers"]
@@ -151,5 +165,5 @@ def test_keywords_may_have_any_case_but_values_keep_theirs(tmp_path, config, exp
 
 
 def test_output_that_is_not_understood_is_no_verdict(tmp_path):
-    with pytest.raises(ValueError, match="listenaddress"):
+    with pytest.raises(ValueError, match="sshd -T printed no"):
         obstacles(tmp_path, "", convert="tr ' ' =")

@@ -227,7 +227,8 @@ def test_what_firewalld_lets_in_until_it_starts_again(tmp_path: Path) -> None:
     tool(
         tools,
         "firewall-cmd",
-        "echo public; [ $1 = --permanent ] && echo '  ports: ' || echo '  ports: 80/tcp'",
+        "echo public; echo '  services: '\n"
+        "[ $1 = --permanent ] && echo '  ports: ' || echo '  ports: 80/tcp'",
     )
     places = {name: tmp_path / name for name in ("usr", "etc", "var")}
     assert asked("firewalld", tools=tools, **places).unsaved_firewalld_openings.value == (
