@@ -78,8 +78,9 @@ def make(drill: str, drills: Path, output: Path, key: Path | None) -> None:
         )
     now = datetime.now(UTC).isoformat(timespec="seconds")
     directory = directory.absolute()
-    found = load_current_findings(directory.parent, read_directory(directory).site).findings
-    files = dict(pack(directory, made_at=now, made_by=user_at_host(), findings=found))
+    store = load_current_findings(directory.parent, read_directory(directory).site)
+    findings = (*store.past, *store.findings)
+    files = dict(pack(directory, made_at=now, made_by=user_at_host(), findings=findings))
     if key is not None:
         files[SIGNATURE] = sign(files[MANIFEST], key)
     write_private(output, as_zip(files))

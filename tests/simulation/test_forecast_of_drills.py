@@ -31,10 +31,10 @@ from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import DrillSummary, summarise, write_summary
 from blackstart.reports.drill.terminal import brief_result_lines, lines
 from blackstart.reports.evidence.pack import pack, verify_pack
-from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
 from blackstart.reports.history.table import history_as_json, print_history
 from tests.support.drills.harness import Harness
+from tests.support.reports.page_text import drill_page
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
@@ -96,7 +96,7 @@ def test_second_drill_reports_how_many_recovery_times_were_within_the_forecast(m
     summary = summarise(directory)
     assert ("forecast", result) in {(line.label, line.text) for line in lines(summary, directory)}
     assert result not in "".join(brief_result_lines(summary, directory))
-    assert result in page(read_directory(directory), summary)
+    assert result in drill_page(read_directory(directory), summary)
     assert DrillSummary.model_validate_json((directory / "summary.json").read_bytes()) == summary
 
 

@@ -28,7 +28,6 @@ from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import brief_result_lines
 from blackstart.reports.evidence import pack as packing
-from blackstart.reports.evidence.page import page
 from blackstart.reports.findings.store import load_current_findings
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.hosts import VerificationMethod
@@ -42,6 +41,7 @@ from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import promises, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
+from tests.support.reports.page_text import drill_page
 from tests.support.sites.simulated import site_of, twins_of
 
 pytestmark = pytest.mark.extended
@@ -112,7 +112,7 @@ def test_guest_over_its_recovery_budget_fails_a_real_drill_but_not_a_twin_drill(
 
 def test_html_reports_of_a_twin_drill_are_labelled_twin_and_show_no_recovery_objective() -> None:
     directory = drill(1, SLOW)
-    own = page(read_directory(directory), summarise(directory))
+    own = drill_page(read_directory(directory), summarise(directory))
     report = overview.page(load_report_contents(Path("none"), TWINS), overview.AllureLinks(), NOW)
     for html in (own, report):
         assert '<span class="mark">TWIN</span>' in html

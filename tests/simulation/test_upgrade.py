@@ -18,7 +18,6 @@ from blackstart.errors import Rejected, Unproven
 from blackstart.predict.upgrades.model import ContainerImage, DebianPackage
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
-from blackstart.reports.evidence.page import page
 from tests.support.copies.upgrade_scenario import (
     BOOT_S,
     HAD,
@@ -27,6 +26,7 @@ from tests.support.copies.upgrade_scenario import (
     Told,
     tried,
 )
+from tests.support.reports.page_text import drill_page
 
 pytestmark = pytest.mark.extended
 
@@ -68,7 +68,7 @@ def test_passed_upgrade_rehearsal_reports_times_changes_and_debconf_questions(
         "debconf question app/port: the default was used",
     )
     recorded = read_directory(tmp_path / "drills/one")
-    report = page(recorded, summary_of(recorded))
+    report = drill_page(recorded, summary_of(recorded))
     assert all(
         it in report for it in ("The upgrade of box", "took: ", *trial.changed, *trial.asked)
     )

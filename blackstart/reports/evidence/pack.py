@@ -29,7 +29,8 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.facts import facts_of
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary, summary_of, verbatim_summary
-from blackstart.reports.evidence.page import page
+from blackstart.reports.evidence.pack_page import concerns, pack_page
+from blackstart.reports.evidence.page import format_utc_timestamp
 from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.reports.history.record import MissedScheduledRun, missed_runs
 from blackstart.runtime.redaction import mask_record
@@ -104,11 +105,14 @@ def pack(
         facts_of(verbatim_summary(recorded), directory).stored_summary()
     )
     places = () if summary.twin else tuple(_chain_entries(directory.parent, summary.site))
-    told = tuple(it for it in findings if it.closed is None or it.closed_by == directory.name)
+    told = tuple(it for it in findings if it.closed is None or concerns(it, directory.name))
     files[FINDINGS] = f"{mask_record(_FINDINGS.dump_json(told, indent=1).decode())}\n".encode()
     missed = () if summary.twin else missed_runs(directory.parent, summary.site)
     standing = _describe_chain_position(places, directory.name)
-    files[PAGE] = page(recorded, summary, standing, told, missed).encode()
+    origin = f"{made_by} made this pack on {format_utc_timestamp(made_at)}."
+    files[PAGE] = pack_page(
+        recorded, summary, origin=origin, standing=standing, findings=told, missed=missed
+    ).encode()
     manifest = EvidenceManifest(
         site=summary.site,
         drill=directory.name,

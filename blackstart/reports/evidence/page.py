@@ -6,8 +6,16 @@ It is built as an element tree, so that text from the site is always escaped.
 from collections.abc import Iterable
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.drills.safety.journal_steps import BackupsKnown, GuardAnswer, PeopleTold
+from blackstart.drills.safety.journal_steps import (
+    BackupsKnown,
+    FaultActive,
+    FaultInactive,
+    GuardAnswer,
+    PeopleTold,
+)
 from blackstart.model.hypervisors.restore_points import UPGRADE_JUDGEMENT
+from blackstart.model.results.reasons import PLAIN_NAMES, with_plain_name
+from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast import report as forecast
@@ -16,6 +24,7 @@ from blackstart.reports.drill.annotations import add_annotations
 from blackstart.reports.drill.directory import RecordedDrill, service_logs
 from blackstart.reports.drill.facts import facts_of
 from blackstart.reports.drill.key_points import (
+    DrillHighlights,
     describe_gaps,
     describe_updates,
     hold_note,
@@ -25,8 +34,7 @@ from blackstart.reports.drill.key_points import (
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import DrillSummary
-from blackstart.reports.findings.tracked_finding import TrackedFinding
-from blackstart.reports.history.record import MissedScheduledRun
+from blackstart.reports.titles import drill_title
 from blackstart.ui.web import (
     Row,
     add_steps,
@@ -34,45 +42,24 @@ from blackstart.ui.web import (
     headline,
     new_page,
     paragraph,
-    serialise_page,
     table,
 )
 
 TO_DO = "to-do"
 """The ID of the section with the steps after the drill."""
+SCOPE = "Scope"
+"""The heading with which the details begin."""
 
 
-def page(
-    recorded: RecordedDrill,
-    summary: DrillSummary,
-    standing: str = "",
-    findings: Iterable[TrackedFinding] = (),
-    missed: Iterable[MissedScheduledRun] = (),
-) -> str:
-    """Render the HTML page of one drill; see ``build_page``."""
-    return serialise_page(build_page(recorded, summary, standing, findings, missed))
-
-
-def build_page(
-    recorded: RecordedDrill,
-    summary: DrillSummary,
-    standing: str = "",
-    findings: Iterable[TrackedFinding] = (),
-    missed: Iterable[MissedScheduledRun] = (),
-) -> Element:
-    """Build the page of one drill.
-
-    - ``standing``: its position among the site's drills, if known.
-    - ``findings``: the site's open findings, and those that this drill closed.
-    - ``missed``: the scheduled runs that never began.
-    """
+def build_page(recorded: RecordedDrill, summary: DrillSummary, standing: str = "") -> Element:
+    """Build the page of one drill; ``standing`` is its position among the site's drills."""
     title = f"{summary.kind.prefix}{summary.scenario} on {summary.site}"
     root, body = new_page(title, timeline_table.STYLE + question_table.STYLE)
     _add_verdict_section(body, recorded, summary)
-    table(body, "Scope", (), _scope_rows(recorded, summary, standing))
+    table(body, SCOPE, (), _scope_rows(recorded, summary, standing))
     table(
         body,
-        "Recovery against its objective (RTO)",
+        "Recovery of each guest",
         ("guest", "recovered after", "result"),
         [
             (item.guest, _format_recovery_time(item), _describe_guest_result(item))
@@ -98,7 +85,9 @@ def build_page(
         [
             (
                 "n/a" if result.not_applicable else result.verdict.value,
-                result.name,
+                result.name
+                if result.verdict is Verdict.PASS
+                else PLAIN_NAMES.get(result.name, result.name),
                 result.target,
                 result.reason,
             )
@@ -122,12 +111,6 @@ def build_page(
     )
     table(
         body,
-        "Findings and their owners",
-        ("finding", "problem", "since", "owner", "due"),
-        [_finding_row(item) for item in findings],
-    )
-    table(
-        body,
         "Notifications",
         ("sent", "message", "service", "delivered"),
         () if summary.twin else _notification_rows(recorded),
@@ -138,12 +121,6 @@ def build_page(
         ("backup of", "newest", "age", "objective (RPO)"),
         () if summary.twin else _backup_rows(recorded),
     )
-    table(
-        body,
-        "Missed scheduled runs",
-        ("schedule", "noticed", "why"),
-        [(it.schedule, f"{it.seen:%Y-%m-%d %H:%M} UTC", it.why) for it in missed],
-    )
     table(body, "Guards before the drill", ("guard", "answer"), _guard_rows(recorded))
     table(body, "Assumptions", (), _assumption_rows(summary))
     return root
@@ -152,55 +129,60 @@ def build_page(
 def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillSummary) -> None:
     """Add the top of the page: the verdict, its cause, the recovery time, and what to do."""
     gist = key_points_of(recorded, summary)
-    title = f"{summary.scenario} on {summary.site}"
+    title = drill_title(summary.scenario, summary.targets)
     headline(body, "h1", summary.verdict, title, recorded.verdict_qualifiers)
-    paragraph(body, gist.cause)
-    for remark in remarks_on_test(summary):
-        paragraph(body, remark)
-    question_table.add_questions(body, rows_of_drill(recorded, summary))
-    if gist.facts.restarted:
-        paragraph(body, f"The undo {gist.facts.describe_restarts()}.")
     if summary.twin:
         paragraph(body, f"The real site was not tested. {TWIN_LIMITS}")
-    paragraph(body, f"Recovery (RTO): {gist.recovery}.")
+    table(body, "", (), _key_rows(recorded, gist))
     if gist.share is not None:
         bar(body, gist.share, f"{gist.share:.0%} of the objective")
     if note := hold_note(recorded, gist.facts):
         paragraph(body, note, "faint")
+    for remark in remarks_on_test(summary):
+        paragraph(body, remark)
+    question_table.add_questions(body, rows_of_drill(recorded, summary))
     if gist.to_do or gist.repairs:
         section = SubElement(body, "section", id=TO_DO)
         SubElement(section, "h2").text = "What to do"
         add_steps(section, (*gist.to_do, *gist.repairs))
 
 
+def _key_rows(recorded: RecordedDrill, gist: DrillHighlights) -> Iterable[Row]:
+    facts, summary = gist.facts, gist.facts.summary
+    faults, limit = facts.describe_faults(), format_duration(facts.budget.seconds)
+    if summary.marks.injected_at is None:
+        faults = f"nothing; the plan was {faults}"
+    yield "When", f"{summary.formatted_start_time}, on the site {summary.site}"
+    yield "Broken on purpose", faults
+    for step in recorded.drill_entries:
+        if isinstance(step, FaultActive | FaultInactive):
+            yield "Effect" if isinstance(step, FaultActive) else "Effect not confirmed", step.proof
+    kind = "a timeout, as this ran on twins" if summary.twin else "RTO"
+    yield "Objective", f"everything recovers within {limit} ({kind})"
+    yield "Result", gist.cause
+    yield "Recovery time", gist.recovery
+    if facts.restarted:
+        yield "Undo", facts.describe_restarts()
+    yield "Stand-ins", "; ".join(summary.parts.stand_in) or "none declared"
+
+
 def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -> Iterable[Row]:
-    if summary.test_id:
-        yield "test", summary.test_id
-    yield "fault", facts_of(summary, recorded.directory).describe_faults()
+    yield "test", summary.test_id or summary.scenario
     yield from (("update", text) for text in describe_updates(summary))
     if summary.strength.qualifies_result:
         yield "strength", summary.formatted_strength
     if summary.strength.untested:
         yield "untested", "; ".join(summary.strength.untested)
-    yield (
-        "started",
-        f"{summary.formatted_start_time}, ran for {format_duration(summary.duration_s)}",
-    )
+    yield "ran for", format_duration(summary.duration_s)
     begin = recorded.begin_entry
-    yield (
-        "run by" if summary.twin else "armed by",
-        f"{begin.by or 'not recorded'}{', unattended' * begin.unattended}",
-    )
+    yield "run by", f"{begin.by or 'not recorded'}{', unattended' * begin.unattended}"
     yield "drill", f"{summary.id}{f', {standing}' if standing else ''}"
-    yield "result", summary.reason
-    yield "evidence that the fault took effect", summary.proof or "none"
+    yield "result", with_plain_name(summary.reason)
     if summary.open_faults:
         yield "NOT REVERTED", ", ".join(summary.open_faults)
     if not summary.twin:
         covered = "the probes and the compared services" if summary.services else "only the probes"
         yield "recovery time covers", covered
-    else:
-        yield "timeout", f"recovered and stable within {format_duration(summary.budget_s)}"
 
 
 def _describe_guest_result(guest: GuestRecovery) -> str:
@@ -218,12 +200,6 @@ def _format_recovery_time(item: GuestRecovery) -> str:
     return f"at most {format_duration(item.recovery_s.upper_s)}"
 
 
-def _finding_row(item: TrackedFinding) -> Row:
-    state = "fixed, as this drill shows" if item.closed is not None else item.problem
-    due = f"{item.due}" if item.due else "no date"
-    return item.name, state, f"{item.since:%Y-%m-%d}", item.owner or "no owner", due
-
-
 def _guard_rows(recorded: RecordedDrill) -> Iterable[Row]:
     for answer in recorded.journal.all(GuardAnswer):
         if answer.refusal and answer.waived:
@@ -239,10 +215,11 @@ def _notification_rows(recorded: RecordedDrill) -> Iterable[Row]:
     for step in notifications:
         for delivery in step.to:
             arrived = "yes" if delivery.arrived else f"NO: {delivery.why}"
-            yield _format_utc_timestamp(step.sent), step.title, delivery.service, arrived
+            yield format_utc_timestamp(step.sent), step.title, delivery.service, arrived
 
 
-def _format_utc_timestamp(iso: str) -> str:
+def format_utc_timestamp(iso: str) -> str:
+    """Format an ISO 8601 time in UTC as ``2026-01-01 00:00:00 UTC``."""
     return iso.replace("T", " ").replace("+00:00", " UTC")
 
 
@@ -272,5 +249,4 @@ def _format_backup_age(seconds: float) -> str:
 
 def _assumption_rows(summary: DrillSummary) -> Iterable[Row]:
     yield "real", "; ".join(summary.parts.real) or ("nothing" if summary.twin else "not declared")
-    yield "stand-ins", "; ".join(summary.parts.stand_in) or "none declared"
     yield from summary.environment.items()

@@ -56,7 +56,7 @@ class FindingCards:
         add_steps(card, [Step("Why", without_log_metadata(finding.problem))])
         if finding.closed is None:
             add_steps(card, self._next_steps(finding, default_fix))
-        for text, drill in _events(finding):
+        for text, drill in list_events(finding):
             line = SubElement(card, "p", {"class": "faint"})
             url = self.drill_url(drill) if drill and finding.source != VERIFY else ""
             (SubElement(line, "a", href=url) if url else line).text = text
@@ -110,7 +110,7 @@ class FindingCards:
             yield Step(label, command=blackstart_command(arguments, inventory=file, drills=drills))
 
 
-def _events(finding: TrackedFinding) -> Iterator[tuple[str, str]]:
+def list_events(finding: TrackedFinding) -> Iterator[tuple[str, str]]:
     """Yield a finding's failure, repair and retest, each with its drill if it has one."""
     where = "found by verify"
     if finding.source != VERIFY:

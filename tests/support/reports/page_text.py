@@ -3,6 +3,9 @@
 import re
 from xml.etree.ElementTree import fromstring
 
+from blackstart.reports.evidence.page import build_page
+from blackstart.ui.web import serialise_page
+
 ODD = "<script>alert('x')</script> & \x1b[31m"
 
 
@@ -36,3 +39,8 @@ def service_states(page: str) -> dict[str, tuple[str, str]]:
         name: (verdict, re.sub(r", [\d-]{10}$", "", text))
         for verdict, name, text in re.findall(pattern, page)
     }
+
+
+def drill_page(recorded, summary) -> str:
+    """Return a drill's page as HTML."""
+    return serialise_page(build_page(recorded, summary))

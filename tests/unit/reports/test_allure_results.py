@@ -20,9 +20,9 @@ from blackstart.reports.drill.allure_steps import html_description
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import summarise, summary_of
-from blackstart.reports.evidence.page import page
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
+from tests.support.reports.page_text import drill_page
 from tests.unit.reports import live_session
 
 
@@ -90,7 +90,7 @@ def test_result_of_an_earlier_format_that_does_not_apply_is_not_shown_as_passed(
     statuses = {step["name"]: step["status"] for step in result["steps"][-1]["steps"]}
     assert statuses["no-guests: not applicable"] == "skipped"
     recorded = read_directory(tmp_path / "drills" / str(drill_of(result)))
-    assert "<td>n/a</td>" in page(recorded, summary_of(recorded))
+    assert "<td>n/a</td>" in drill_page(recorded, summary_of(recorded))
 
 
 @pytest.mark.extended

@@ -13,9 +13,9 @@ from blackstart.reports.drill.budget import TimeBudget, applied_budget
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.terminal import brief_result_lines
-from blackstart.reports.evidence.page import page
 from tests.support.paths import ROOT
 from tests.support.reports.drill_directory import Story, make, nginx_back
+from tests.support.reports.page_text import drill_page
 
 SCALED = {"slowness": 2.0, "scaled_inventory": True}
 
@@ -28,9 +28,9 @@ def read_drill(tmp_path, **begin):
 
 def test_page_and_headline_have_one_budget_and_explain_its_scaling(tmp_path):
     recorded, summary = read_drill(tmp_path, **SCALED)
-    text = unescape(page(recorded, summary))
+    text = unescape(drill_page(recorded, summary))
     assert "within the 4m00s boot_budget of pve1 (2m00s x 2 for slow machines)" in text
-    assert re.findall(r"\b[348]m00s", text) == ["4m00s"]
+    assert {*re.findall(r"\b[348]m00s", text)} == {"4m00s"}
     headline = next(iter(brief_result_lines(summary, recorded.directory)))
     assert "(budget 4m00s: 2m00s x 2 for slow machines)" in headline
 

@@ -8,6 +8,7 @@ import subprocess
 import zipfile
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date
+from html import unescape
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -18,6 +19,7 @@ from blackstart.cli.main import blackstart
 from blackstart.drills.safety.chain import next_chain_link
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.evidence.pack import (
     FINDINGS,
@@ -32,6 +34,7 @@ from blackstart.reports.evidence.pack import (
     verify_pack,
     verify_signature,
 )
+from blackstart.reports.evidence.page import TO_DO
 from blackstart.reports.findings.store import load_current_findings
 from blackstart.reports.findings.tracked_finding import TrackedFinding
 from tests.support.reports.drill_directory import Story, make
@@ -97,21 +100,87 @@ def test_evidence_pack_has_the_drill_files_and_its_position_in_the_drill_history
 
 
 @pytest.mark.extended
-def test_evidence_pack_lists_the_findings_of_the_site_with_owner_and_date(
+def key_rows(files: dict[str, bytes]) -> dict[str, str]:
+    table = files[PAGE].decode().partition("</table>")[0]
+    return dict(re.findall(r"<tr><td>(.*?)</td><td>(.*?)</td>", table))
+
+
+def findings_under(files: dict[str, bytes], title: str) -> dict[str, str]:
+    """Return the text of each finding below a heading, by its name and state."""
+    text = files[PAGE].decode().partition(f"<h2>{title}</h2>")[2].partition("<h2>")[0]
+    return dict(re.findall(r"<h3>(.*?)</h3>(.*?)</ul>", text))
+
+
+def test_packs_of_a_failure_and_of_its_retest_say_what_became_of_each_finding(
     folder: Path, whole: object
 ) -> None:
-    """Those that are open, and those that this very drill has closed."""
-    made = sorted((folder / "drills").iterdir())
+    _, failed, retest, later = sorted((folder / "drills").iterdir())
     (late,) = load_current_findings(folder / "drills", "rack").findings
     owned = late.model_copy(update={"owner": "anna", "due": date(2026, 1, 31)})
-    mended = owned.model_copy(update={"closed": owned.seen, "closed_by": made[2].name})
-    files = packed(made[2], (owned, mended))
-    verify_pack(files)
-    text = files[PAGE].decode()
-    assert text.count(">fixed, as this drill shows</td>") == 1
-    assert len(re.findall(r">anna</td><td[^>]*>2026-01-31</td>", text)) == 2
-    assert json.loads(files[FINDINGS])[0]["due"] == "2026-01-31"
-    assert json.loads(packed(made[3], (mended,))[FINDINGS]) == []
+    fixed = [
+        owned.model_copy(update={"item": f"hosts/pve1/units/{unit}"}).closed_at(
+            late.seen, retest.name
+        )
+        for unit in ("a.service", "b.service")
+    ]
+    for drill in (failed, retest):
+        files = packed(drill, fixed)
+        verify_pack(files)
+        shown = findings_under(files, "Findings of this drill")
+        assert [*shown] == ["a.service on pve1: closed", "b.service on pve1: closed"]
+        assert all(failed.name in text and retest.name in text for text in shown.values())
+        assert len(json.loads(files[FINDINGS])) == 2
+        assert f'id="{TO_DO}"' not in files[PAGE].decode()
+    assert f'id="{TO_DO}"' in packed(failed, [owned])[PAGE].decode()
+    files = packed(later, [owned, *fixed])
+    (text,) = findings_under(files, "Other open findings of the site").values()
+    assert "anna" in text
+    assert "2026-01-31" in text
+    assert [finding["due"] for finding in json.loads(files[FINDINGS])] == ["2026-01-31"]
+
+
+def test_page_begins_with_its_origin_the_faults_the_objective_and_the_stand_ins(
+    tmp_path: Path,
+) -> None:
+    files = packed(make(tmp_path, Story(held_s=0.0, renewals={"docker1": 100.0})))
+    rows, summary = key_rows(files), json.loads(files["drill/summary.json"])
+    assert rows["Broken on purpose"] == "reboot pve1, then lease-renewal docker1"
+    assert format_duration(summary["headline"]["budget_s"]) in rows["Objective"]
+    assert format_duration(summary["headline"]["recovery_s"]) in rows["Recovery time"]
+    assert rows["Stand-ins"] == "; ".join(summary["parts"]["stand_in"]) != ""
+    introduction = files[PAGE].decode().partition("<table")[0]
+    assert "ops@home" in introduction
+    assert "2026-01-02" in introduction
+
+
+def test_signature_is_checked_by_the_command_on_the_page(
+    whole: dict[str, bytes], folder: Path, key: Path, tmp_path: Path
+) -> None:
+    (command,) = re.findall(r">(ssh-keygen .*?)</code>", whole[PAGE].decode())
+    (tmp_path / "allowed_signers").write_bytes((folder / "signers").read_bytes())
+    (tmp_path / SIGNATURE).write_bytes(sign(whole[MANIFEST], key))
+    script = ["sh", "-c", unescape(command).replace("NAME", "ops@home")]
+    for manifest, is_valid in ((whole[MANIFEST], True), (b"{}", False)):
+        (tmp_path / MANIFEST).write_bytes(manifest)
+        result = subprocess.run(script, cwd=tmp_path, capture_output=True, check=False)
+        assert (result.returncode == 0) is is_valid
+
+
+@pytest.mark.parametrize("headline", [{"recovery_s": 1.0}, None])
+def test_headline_must_match_the_journal_and_only_earlier_formats_may_lack_it(
+    whole: dict[str, bytes], headline: object
+) -> None:
+    summary = json.loads(whole["drill/summary.json"]) | {"headline": headline}
+    content = json.dumps(
+        summary if headline else {k: v for k, v in summary.items() if k != "headline"}
+    )
+    manifest = json.loads(whole[MANIFEST])
+    manifest["files"]["drill/summary.json"] = hashlib.sha256(content.encode()).hexdigest()
+    files = whole | {"drill/summary.json": content.encode()}
+    with pytest.raises(Unproven, match="does not match"):
+        verify_pack(files | {MANIFEST: json.dumps(manifest).encode()})
+    if headline is None:
+        assert verify_pack(files | {MANIFEST: json.dumps(manifest | {"format": 7}).encode()})
 
 
 def test_intact_evidence_pack_verifies_but_a_truncated_or_extended_one_does_not(

@@ -23,9 +23,9 @@ from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import stored_summary, summarise
-from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import read_stored_drill
 from tests.support.reports.drill_directory import ScriptedClock, Story, good, make, nginx_back
+from tests.support.reports.page_text import drill_page
 
 FAILURE = Judgement(name="works-offline", target="pve1", verdict=Verdict.FAIL, reason="it loops")
 
@@ -34,7 +34,7 @@ def views(directory):
     summary = write_files(directory, pictures=False)
     return (
         "\n".join(line.text for line in terminal.lines(summary, directory)),
-        page(read_directory(directory), summary),
+        drill_page(read_directory(directory), summary),
         allure_steps.html_description(summary, directory),
     )
 

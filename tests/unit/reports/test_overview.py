@@ -15,9 +15,9 @@ from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.overview import AllureLinks, page
 from blackstart.reports.drill.summary import summary_of
-from blackstart.reports.evidence.page import page as drill_page
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
+from tests.support.reports.page_text import drill_page
 
 ODD = "<script>alert('x')</script> & \x1b[31m"
 NOW = datetime(2026, 2, 1, tzinfo=UTC)

@@ -15,11 +15,11 @@ from blackstart.reports.drill.service_times import TITLE
 from blackstart.reports.drill.summary import summary_of, write_summary
 from blackstart.reports.drill.terminal import LabelledOutputLine, brief_result_lines, lines
 from blackstart.reports.drill.timeline_table import timeline_of
-from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
 from blackstart.reports.history.table import slower_recoveries
 from blackstart.runtime.shipped import resolve_shipped
 from tests.support.reports.drill_directory import Story, make, nginx_back
+from tests.support.reports.page_text import drill_page
 
 
 def drill(tmp_path, services):
@@ -35,9 +35,9 @@ def test_reported_recovery_time_includes_a_service_that_recovers_later_than_all_
     recorded, summary = drill(tmp_path, nginx_back(91, 95))
     output = terminal(recorded, summary)
     assert "everything was back 95s after the fault began" in output
-    for html in (page(recorded, summary), html_description(summary, recorded.directory)):
+    for html in (drill_page(recorded, summary), html_description(summary, recorded.directory)):
         assert "the last was nginx on pve1" in html
-    for table in (page(recorded, summary), dict(list_tables(summary))[TITLE]):
+    for table in (drill_page(recorded, summary), dict(list_tables(summary))[TITLE]):
         assert "91s to 95s" in table
         assert "82s to 95s" in table, "nginx was down once pve1 stopped responding"
     timeline = timeline_of(recorded, summary)
