@@ -31,6 +31,7 @@ MENTIONS = (
     *("host instead: blackstart verify root@HOST", "host: blackstart verify root@HOST"),
     *("to simulate outages of your site", "verify --before reboot:§, then reboot"),
     "#   blackstart inventory allow",
+    "evidence verify pack.zip",  # for an auditor, who has no site
 )
 """Texts that speak of a command, and do not send anyone to it from here."""
 

@@ -98,7 +98,7 @@ def test_allure_result_has_the_files_of_the_drill_as_attachments(
     journal = results / attached["Journal"]["source"]
     assert journal.read_bytes() == (directory / "journal.jsonl").read_bytes()
     differed = (results / attached["Differences after the drill"]["source"]).read_text()
-    assert "guests/k3s1/status,running,stopped,identity,\n" in differed
+    assert "guests/k3s1/status,running,stopped,unexpected,\n" in differed
     assert "no disks to watch on the rack" in differed
     assert "data:image/png;base64," in result["descriptionHtml"]
 
