@@ -123,10 +123,13 @@ def details_of_drill(summary: DrillSummary) -> FailureDetails:
 
 
 def retest_details(summary: DrillSummary, directory: Path) -> FailureDetails:
-    """Return ``details_of_drill`` with the permissions without which a retest is refused."""
+    """Return ``details_of_drill`` with the permissions without which a retest is refused.
+
+    A waiver of the gate is not repeated: after a repair, it could only hide another blocker.
+    """
     details = details_of_drill(summary)
     begins = journal.first_entries([directory / journal.FILE_NAME])
-    waived = (pair for _, begin in begins for pair in begin.waived.items())
+    waived = (pair for _, begin in begins for pair in begin.waived.items() if pair[0] != "blockers")
     waivers = (word for pair in waived for word in ("--waive", "=".join(pair)))
     own_machine = ["--allow-self"] * summary.strength.from_inside
     return details.model_copy(update={"options": (*own_machine, *waivers, *details.options)})

@@ -136,7 +136,9 @@ def without_site(command):
 
 
 def test_every_view_has_the_terminals_retest_with_the_present_inventory(site):
-    directory = DRILLS / drill(site, "test_a", "x", waived={"quorum": "two nodes"})
+    directory = DRILLS / drill(
+        site, "test_a", "x", waived={"quorum": "two nodes", "blockers": "known"}
+    )
     summary = stored_summary(directory)
     (line,) = (line for line in terminal.lines(summary, directory) if line.label == "next")
     retest = shlex.split(line.text, comments=True)
