@@ -34,6 +34,7 @@ from pathlib import Path
 import pytest
 sys.path.insert(0, {str(ROOT)!r})
 from blackstart.reports.drill import files
+from blackstart.drills.safety.guards import rest
 from blackstart.drills.safety.journal import DrillJournal
 from tests.support.sites.simulated import site_of
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
@@ -49,6 +50,7 @@ def dying(journal, step, **data):
 
 DrillJournal.write = dying
 files._draw = lambda *_: None
+rest.MIN_INTERVAL_H = -1  # each run has a new simulated clock
 
 @pytest.fixture(scope="session")
 def site(inventory):
