@@ -66,7 +66,7 @@ def require_understood(units: Sequence[Mapping[str, str]], *properties: str) -> 
     """
     for name in properties:
         if not any(name in unit for unit in units):
-            raise ValueError(f"systemctl shows no unit with the property {name}")
+            raise ValueError(f"systemctl lists no unit with the property {name}")
     for unit in units:
         for name, known in UNIT_STATES.items():
             if name in unit and unit[name] not in known:

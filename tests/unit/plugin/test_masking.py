@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.drivers import notify
+from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.drill_pages import update_drill_pages
 from blackstart.reports.evidence.pack import as_zip, verify_pack
 from tests.support.common.secret_texts import generate_texts, searchable
@@ -171,7 +172,9 @@ def test_scenarios(tmp_path, secrets, monkeypatch):
     for drill in run.drills:
         message = replace(run, drills=[drill]).notification
         notify.send({"owner": "json://127.0.0.1"}, message.title, message.body, good=False)
-    update_drill_pages(run.drills, tmp_path / "pages")
+    (tmp_path / "pages").mkdir()
+    contents = load_report_contents(project.results, run.drills[0].parent)
+    update_drill_pages(contents, tmp_path / "pages")
     packs = [run.pack(index) for index in range(len(run.drills))]
     for files in packs:
         verify_pack(files)

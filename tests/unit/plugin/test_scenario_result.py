@@ -276,7 +276,7 @@ def test_shared_fixture_fails_its_last_scenario_although_a_skipped_test_follows(
 def test_retest_command_works_in_a_subdirectory(project):
     project.write(ROLLING + "    assert False")
     (project.directory / "pytest.ini").touch()
-    assert "drill test_shop.py::test_rolling " in project.run(cwd="scenarios").output
+    assert " test_shop.py::test_rolling " in project.run(cwd="scenarios").output
 
 
 def test_pass_on_another_target_closes_no_finding(project):

@@ -192,5 +192,5 @@ def test_suggested_rerun_command_selects_the_drill_by_name_and_repeats_the_inven
     home = lost.model_copy(update={"environment": {"kernel of a1": "6.12"}, "site": "home"})
     with repeating_options(inventory="home.yaml"):
         assert _next_step(recorded, home).startswith(
-            f"{again} --arm home --inventory home.yaml  # "
+            "blackstart drill --arm home -k 'test_node_reboot[pve1]' --inventory home.yaml  # "
         )

@@ -10,7 +10,7 @@
 shown=$(systemctl show --no-pager -p Id,Names,SubState,MainPID,Transient @UNITS@) || exit
 # Without these properties, it would seem that no service runs.
 [ -z "$shown" ] || for key in Id SubState MainPID; do
-    case $shown in *"$key="*) ;; *) echo "systemctl shows no unit with the property $key" >&2; exit 1 ;; esac
+    case $shown in *"$key="*) ;; *) echo "systemctl lists no unit with the property $key" >&2; exit 1 ;; esac
 done
 records=$({
     for place in /etc/systemd/system.control /run/systemd/generator.early /etc/systemd/system \
