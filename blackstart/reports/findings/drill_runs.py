@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -46,6 +47,8 @@ lazy from blackstart.reports.drill.previous_times import fault_took_effect
 lazy from blackstart.reports.drill.summary import DrillSummary, stored_summary
 lazy from blackstart.reports.findings.declarations import is_explained_by
 
+_LOST_GUEST = re.compile(r"hosts/[^/]+/guests/([^/]+)")
+_GUEST_STATE = ("status", "booted", "interfaces")
 _RENUMBERED = frozenset({"boot-order-as-predicted"})
 """Invariants whose targets are renumbered in each drill, so their findings belong to the site."""
 
@@ -123,7 +126,7 @@ def details_of_drill(summary: DrillSummary) -> FailureDetails:
 
 
 def retest_details(summary: DrillSummary, directory: Path) -> FailureDetails:
-    """Return ``details_of_drill`` with the permissions without which a retest is refused.
+    """Return ``details_of_drill`` with the waivers without which a retest is refused.
 
     A waiver of the gate is not repeated: after a repair, it could only hide another blocker.
     """
@@ -131,8 +134,7 @@ def retest_details(summary: DrillSummary, directory: Path) -> FailureDetails:
     begins = journal.first_entries([directory / journal.FILE_NAME])
     waived = (pair for _, begin in begins for pair in begin.waived.items() if pair[0] != "blockers")
     waivers = (word for pair in waived for word in ("--waive", "=".join(pair)))
-    own_machine = ["--allow-self"] * summary.strength.from_inside
-    return details.model_copy(update={"options": (*own_machine, *waivers, *details.options)})
+    return details.model_copy(update={"options": (*waivers, *details.options)})
 
 
 def run_of_drill(
@@ -150,7 +152,7 @@ def run_of_drill(
     details = retest_details(summary, directory).model_copy(update={"plan": plan})
     results = {key: _combine(summary, own, details) for key, own in grouped.items()}
     if inventory is not None:
-        _fold_symptoms(results, _source(summary), inventory)
+        _fold_symptoms(results, summary, inventory)
     began, ended = time_span(summary)
     whole = summary.verdict is Verdict.PASS and fault_took_effect(summary)
     return RecordedRun(
@@ -240,17 +242,29 @@ def _consequences(summary: DrillSummary, path: str) -> Iterator[str]:
 
 
 def _fold_symptoms(
-    results: dict[tuple[str, str], CheckResultInRun], source: str, inventory: Inventory
+    results: dict[tuple[str, str], CheckResultInRun], summary: DrillSummary, inventory: Inventory
 ) -> None:
     """Remove the failures that a loss explains, and let their IDs refer to that loss."""
     losses = [(result.causes, path) for result in results.values() for path in result.causes]
+    guest = _only_changed_guest(summary, {path for _, path in losses})
     for key in [key for key, result in results.items() if result.causes.keys() == {""}]:
+        symptom = ("guests-boot", guest) if guest and key[0] == "nothing-else-changed" else key
         for causes, path in losses:
             cause = causes[path]
-            if is_explained_by(key, cause.details.paths, inventory):
-                causes[path] = replace(cause, aliases=(*cause.aliases, id_of((source, *key))))
+            if is_explained_by(symptom, cause.details.paths, inventory):
+                alias = id_of((_source(summary), *key))
+                causes[path] = replace(cause, aliases=(*cause.aliases, alias))
                 del results[key]
                 break
+
+
+def _only_changed_guest(summary: DrillSummary, lost: Collection[str]) -> str:
+    """Return a lost guest if nothing has changed unexpectedly but the state of lost guests."""
+    guests = {match[1] for path in lost if (match := _LOST_GUEST.fullmatch(path))}
+    explained = {f"guests/{guest}/{fact}" for guest in guests for fact in _GUEST_STATE}
+    changed = {change.path for change in summary.differences if change.result == "unexpected"}
+    states = changed.difference(lost)
+    return min(states).split("/")[1] if states and states <= explained else ""
 
 
 def stored_plans(directory: Path) -> list[FaultPlan]:

@@ -94,7 +94,7 @@ class FailureDetails(Record):
         vanished: Whether the check passes now, but possibly only because something is gone.
         known: What the owner knew of when an entry without an ``item`` accepted the finding.
         drill: The latest drill in which it failed, with that drill's ``fault`` and ``targets``.
-        options: The arguments that repeat that drill's permissions and failed testinfra suites, and
+        options: The arguments that repeat that drill's waivers and failed testinfra suites, and
             then those that set the strength of its strongest failure.
         services: The units and containers that its host lost in that drill.
         races: The boot races that the ``results`` are about.
