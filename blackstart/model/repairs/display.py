@@ -9,6 +9,8 @@ from blackstart.model.results.fixes import FIX, Fix, for_pasting, label_of, with
 lazy from blackstart.model.repairs.catalogue import assumptions_of, undo_steps_of
 
 ASSUMES = "assumes"
+UNDO = "Undo"
+"""The label of a ``Step`` that reverts a fix."""
 DEFAULT_ASSUMPTION = "What this command changes was not set up on purpose."
 """The assumption of a fix without a known kind, such as that of a user's check."""
 

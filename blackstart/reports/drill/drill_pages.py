@@ -10,6 +10,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.drills.safety.drill_cache import READ_ERRORS, code_stamp, drill_stamp
+from blackstart.model.repairs.display import fix_steps
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.contents import ReportContents
 from blackstart.reports.drill.directory import read_directory
@@ -107,7 +108,8 @@ def _render(directory: Path, findings: _Findings | None) -> Element:
         if section is None or any(directory.name in finding.failed_in for finding in related):
             section = Element("section")  # the cards know which steps are still needed
             is_current = any(finding.blocks for finding in related) or summary.open_faults
-            add_steps(section, to_do if is_current else ())
+            on_cards = {step for finding in related for step in fix_steps(finding.present_fix)}
+            add_steps(section, (step for step in to_do if is_current and step not in on_cards))
         for finding in sorted(related, key=lambda finding: not finding.blocks):
             cards.add(section, finding)
     if section is not None:

@@ -6,7 +6,7 @@ from datetime import date
 from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.repairs.display import Step, fix_steps
+from blackstart.model.repairs.display import UNDO, Step, fix_steps
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.twin_drills import drill_directory
@@ -17,7 +17,7 @@ from blackstart.reports.reasons import without_log_metadata
 from blackstart.reports.titles import drill_title
 from blackstart.runtime.directories import DRILLS
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.ui.web import add_steps, format_minute, paragraph
+from blackstart.ui.web import add_steps, collapsed, format_minute, paragraph
 
 STYLE = """
 .finding { background: var(--paper); border: 1px solid var(--line); border-radius: .75rem;
@@ -55,7 +55,10 @@ class FindingCards:
         self._add_heading(SubElement(card, "h3"), finding, is_accepted=bool(accepted))
         add_steps(card, [Step("Why", without_log_metadata(finding.problem))])
         if finding.closed is None:
-            add_steps(card, self._next_steps(finding, default_fix))
+            steps = [*self._next_steps(finding, default_fix)]
+            add_steps(card, (step for step in steps if step.label != UNDO))
+            if undo := [step._replace(label="") for step in steps if step.label == UNDO]:
+                add_steps(collapsed(card, "How to undo the fix"), undo)
         for text, drill in list_events(finding):
             line = SubElement(card, "p", {"class": "faint"})
             url = self.drill_url(drill) if drill and finding.source != VERIFY else ""
