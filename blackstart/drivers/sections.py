@@ -17,6 +17,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Literal
 
+from blackstart.drivers.timeouts import TIMEOUT_EXITS
 from blackstart.errors import Rejected, TimedOut
 from blackstart.model.results.cause import FindingRootCause, timeout_cause
 from blackstart.model.values.observed import Observed
@@ -46,9 +47,8 @@ this user may not read it. Both print a line that marks the section as failed.
 """
 _DENIED = re.compile(r"(\S*sh|cat|cut|grep|sed|stat): .*: Permission denied")
 """Matches a permission error after which a script continues as if the file were empty."""
-_TIMED_OUT = (124, 137)  # timeout(1): ended by TERM, by KILL
-_TIMEOUT = re.compile(rf"\b(timeout (?:-k {KILL_AFTER_S}|-s KILL)) (\d+) ")
-"""Matches the two forms of timeout(1) that scripts must use, so that slow hosts get more time."""
+_TIMEOUT = re.compile(rf"\b(timeout -k {KILL_AFTER_S}) (\d+) ")
+"""Matches the form of timeout(1) that scripts must use, so that slow hosts get more time."""
 _PART = re.compile(r"^#: (\w+)\n", re.MULTILINE)
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
 _PLACEHOLDER = re.compile(r"@([A-Z][A-Z_]*)@")
@@ -371,16 +371,22 @@ def _build_answer(
     if status is None:
         return ScriptSectionOutput(error=CUT_OFF)
     if error := _section_error(section, status, lines, errors[0] if errors else []):
-        return ScriptSectionOutput(error=error, timed_out=status in _TIMED_OUT)
+        timed_out = _has_timed_out(status, errors[0] if errors else [])
+        return ScriptSectionOutput(error=error, timed_out=timed_out)
     # A marker always starts a new line, which adds one empty line before it.
     return ScriptSectionOutput(lines=tuple(lines[:-1] if lines and not lines[-1] else lines))
+
+
+def _has_timed_out(status: int, errors: Sequence[str]) -> bool:
+    """Tell a timeout from the 125 of other programs, such as Docker, which print an error."""
+    return status in TIMEOUT_EXITS and not (status == 125 and any(errors))
 
 
 def _section_error(
     section: ScriptSection, status: int, lines: list[str], stderr: list[str]
 ) -> str | None:
     """Return why the output of a finished section cannot be used, if it cannot."""
-    if status in _TIMED_OUT:
+    if _has_timed_out(status, stderr):
         return f"no answer within {section.seconds} s"
     if hidden := next((line for line in lines if line.startswith(NO_RIGHT)), None):
         return hidden

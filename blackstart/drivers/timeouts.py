@@ -17,8 +17,8 @@ from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import timeout_factor
 
 KILL_AFTER_S = 2
-TIMEOUT_EXITS = (124, 137)
-"""Exit statuses of timeout(1): 124 if TERM ended the command, 137 if it took KILL."""
+TIMEOUT_EXITS = (124, 125, 137)
+"""Exit statuses of timeout(1): 124 after TERM (125 in uutils 0.0.30), and 137 after KILL."""
 
 
 class ThreadCallTimeoutError(TimedOut):

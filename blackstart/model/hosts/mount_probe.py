@@ -4,8 +4,8 @@
 (nfs(5): ``acdirmax``). But a server that has just started answers ``stat`` while files cannot be
 opened: for up to 90 s it waits for clients to reclaim their open files (the NFSv4 grace period). So
 the probe also opens a file that does not exist: the server reports it missing only after the grace
-period, and none of the user's files is read. Only SIGKILL ends a process that waits for a dead
-server (nfs(5) on ``intr``), so the timeout uses that.
+period, and none of the user's files is read. A process that waits for a dead server ends
+only by a fatal signal (nfs(5) on ``intr``), which SIGTERM is for these, since they have no handler.
 """
 
 import shlex
@@ -16,8 +16,10 @@ NETWORKED = frozenset({"nfs", "cifs", "smb2"})
 """What ``stat -f -c %T`` prints for NFS and SMB, whatever their versions."""
 PORTS = {"nfs": 2049, "smb": 445}
 KILLED = 137
-TIMED_OUT = frozenset({KILLED, 124})
-"""Exit codes of timeout(1) when it had to kill: GNU's is 128 + SIGKILL, and that of uutils 124."""
+TIMED_OUT = frozenset({124, KILLED, 143})
+"""Exit codes of a command that timeout(1) has ended. BusyBox's has 128 + SIGTERM."""
+FAILED_SILENTLY = 125
+"""With no error message, this is also a timeout: uutils 0.0.30 gives it with ``-k``."""
 MISSING = ".blackstart-$$"
 """A new file name for each probe, because the client caches which names do not exist."""
 NOT_ASKED = frozenset({125, 126, 127})
@@ -53,10 +55,10 @@ class MountProbeResult:
 def mount_probe_command(path: str, bound_s: int) -> str:
     """Return a shell command that tests whether a mount responds within ``bound_s`` seconds.
 
-    Each step is the direct child of a timeout(1), because that of uutils kills no grandchild.
-    GNU's is killed along with its child; ``exit $?`` turns that into an exit status.
+    Each step is the direct child of a timeout(1), because that of uutils may kill no grandchild,
+    and in 0.0.30 cannot send SIGKILL. ``exit $?`` turns the end by a signal into an exit status.
     """
-    limit, directory = f"timeout -s KILL {bound_s}", shlex.quote(path)
+    limit, directory = f"timeout -k 1 {bound_s}", shlex.quote(path)
     open_file = f"sh -c {shlex.quote(wait_for_open_command('$1'))} sh {directory}"
     return f"export LC_ALL=C; {limit} stat -f -c %T -- {directory} && {limit} {open_file}; exit $?"
 
@@ -70,10 +72,10 @@ def parse_mount_probe(
     path: str, bound_s: int, exit_code: int, stdout: str, stderr: str
 ) -> MountProbeResult | None:
     """Parse the result of a mount probe; return ``None`` if the host could not run the probe."""
+    if exit_code in TIMED_OUT or (exit_code == FAILED_SILENTLY and not stderr.strip()):
+        return MountProbeResult(MountState.HANGS, f"no answer within {bound_s} s")
     if exit_code in NOT_ASKED:
         return None
-    if exit_code in TIMED_OUT:
-        return MountProbeResult(MountState.HANGS, f"no answer within {bound_s} s")
     said = stderr.strip().rpartition(": ")[2]
     if exit_code != 0 and said == _NO_DEVICE:
         return MountProbeResult(MountState.FAILS, AUTOMOUNT_FAILED)

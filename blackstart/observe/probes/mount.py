@@ -92,7 +92,7 @@ class MountProbe:
 
     def _choose_runner(self) -> None:
         if self.user_runner is not None and self.user_runner is not self.runner:
-            command = f"timeout -s KILL {self.bound_s} test -x {shlex.quote(self.path)}"
+            command = f"timeout -k 1 {self.bound_s} test -x {shlex.quote(self.path)}"
             if self.user_runner.run(self.host, command, timeout_s=self.bound_s + LOGIN_S).ok:
                 self.runner = self.user_runner
             self.user_runner = None

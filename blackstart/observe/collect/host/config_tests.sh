@@ -36,6 +36,7 @@ finish() {
         case $said in *"$nl$prefix"*) said=${said##*"$nl$prefix"}; said=$prefix${said%%"$nl"*} ;; esac
         sandboxed "${said##*"$nl"}"; exit ;;
     124|137) unchecked 'the configuration test timed out'; exit ;;
+    125) [ -n "$said" ] || finish 124 ;; # the timeout of uutils 0.0.30
     esac
 }
 # Keeps a checker's output in `said`; true if it accepts the configuration.

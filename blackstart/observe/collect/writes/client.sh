@@ -102,11 +102,11 @@ END { if (part == "end") printf "%scomplete\n", requests }
     link=${line##* } id=${line#* }; id=${id%% *}
     case $stalled in *" $id "* | *' '*' '*' '*) continue ;; esac
     # shellcheck disable=SC2016 # the inner shell expands it
-    bytes=$(timeout -s KILL @HEADER_S@ sh -c \
+    bytes=$(timeout -k 1 @HEADER_S@ sh -c \
         '[ ! -f "$1" ] || exec od -An -v -tx1 -N @HEADER_BYTES@ "$1"' sh "/proc/$link" 2>/dev/null)
     case $? in
     0) # shellcheck disable=SC2086 # joins the lines
         echo header "$link" $bytes ;;
-    124 | 137) stalled="$stalled $id " ;;
+    124 | 125 | 137 | 143) stalled="$stalled $id " ;;
     esac
 done

@@ -62,7 +62,7 @@ while read -r path _; do
 done </var/lib/nfs/etab
 [ $# -gt 0 ] || exit 0
 # shellcheck disable=SC2086 # a list of tests
-timeout -s KILL @SEARCH_S@ find "$@" -xdev -maxdepth 5 \( ${inodes# -o} \) \
+timeout -k 1 @SEARCH_S@ find "$@" -xdev -maxdepth 5 \( ${inodes# -o} \) \
     -exec stat -c '%i %n' {} \; 2>/dev/null
 exit 0
 

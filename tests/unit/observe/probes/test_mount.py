@@ -175,10 +175,11 @@ async def test_mount_probe_allows_extra_time_for_the_ssh_login() -> None:
     assert bounds[0] > 2 * asking.timeout_s
 
 
-def test_hung_mount_leaves_no_process_if_timeout_kills_only_its_child(tmp_path):
-    """The timeout(1) of uutils does that, and exits with 124."""
-    only_child = 'shift 3; "$@" & sleep 0.3; kill -KILL $! 2>/dev/null || exit 0; wait; exit 124'
-    tool(tmp_path, "timeout", only_child)
+@pytest.mark.parametrize("exit_code", [124, 125, 143])
+def test_hung_mount_leaves_no_process_with_another_timeout_program(tmp_path, exit_code):
+    """Those of uutils and BusyBox signal only their child, and one of them cannot send SIGKILL."""
+    only_child = '[ "$1" = -k ] || exit 126; shift 3; "$@" & sleep 0.3; kill $!; wait'
+    tool(tmp_path, "timeout", f"exec 2>/dev/null; {only_child}; exit {exit_code}")
     tool(tmp_path, "stat", f"echo $$ >{tmp_path}/pid; exec sleep 20 >/dev/null 2>&1")
 
     result = LocalRunner(tmp_path).run("pve1", mount_probe_command("/mnt/vms", 1), timeout_s=20)

@@ -23,7 +23,7 @@ def open_files(directory: Path, header_s: float = 30) -> dict[str, tuple[str, st
     section = client.sections(kind, f"{directory}/sys", f"{directory}/swaps")[-1]
     # Other processes of this computer are left out, so that their files are not read.
     script = section.line.replace("/proc/[0-9]*", f"/proc/{os.getpid()}")
-    script = re.sub(r"-s KILL \d+", f"-s KILL {header_s}", script)
+    script = re.sub(r"(?<=bytes=\$\(timeout -k 1 )\d+", str(header_s), script)
     result = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
     files = client.parse({"files": result.stdout.splitlines(), "addresses": ()}).files
     return {
