@@ -29,9 +29,9 @@ def uses_switches(plan: FaultPlan) -> bool:
     return SWITCHES in plan.parameters
 
 
-def recorded_switch(parameters: Mapping[str, Any], node: str) -> object:
-    """Return the identity of a node's switch from the parameters of a journal's plan."""
-    return parameters.get(SWITCHES, {}).get(node)
+def recorded_switch(plan: Mapping[str, Any], node: str) -> object:
+    """Return the identity of a node's switch from a stored plan, if that has one."""
+    return plan.get("parameters", {}).get(SWITCHES, {}).get(node)
 
 
 def add_switches(

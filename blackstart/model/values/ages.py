@@ -1,6 +1,6 @@
 """Describe how long ago something happened."""
 
-from datetime import datetime
+from datetime import UTC, datetime
 
 
 def format_age(then: datetime, now: datetime) -> str:
@@ -15,3 +15,9 @@ def format_age(then: datetime, now: datetime) -> str:
         if seconds >= length:
             return f"{seconds // length:.0f} {unit} ago"
     return "just now"
+
+
+def format_date_and_age(then: datetime, now: datetime) -> str:
+    """Say when something happened, for a page, which may be read much later."""
+    date = f"on {then.astimezone(UTC):%Y-%m-%d}"
+    return f"{date} ({format_age(then, now)})" if (now - then).days > 0 else date

@@ -1,5 +1,6 @@
 """Answer the first questions about a site, for ``blackstart status`` and the status page."""
 
+from collections.abc import Callable
 from datetime import datetime
 from typing import NamedTuple
 
@@ -13,6 +14,7 @@ from blackstart.reports.history.proofs import LAPSES, MAX_AGE, ProofState, Scena
 from blackstart.reports.history.status import MAX_NAMES, StoredSiteStatus
 from blackstart.reports.history.verifications import describe_problem
 
+type TimeFormatter = Callable[[datetime, datetime], str]
 _QUALIFIED = frozenset({*LAPSES, ProofState.FLAKY, ProofState.SLOWER, ProofState.RETESTED})
 """The states that the verdict of the latest drill does not imply."""
 
@@ -27,16 +29,18 @@ class RebootAnswer(NamedTuple):
     nodes: str = ""
 
 
-def answer_reboots(status: StoredSiteStatus) -> list[RebootAnswer]:
+def answer_reboots(
+    status: StoredSiteStatus, when: TimeFormatter = format_age
+) -> list[RebootAnswer]:
     """Return an answer for each group of nodes that share one, the worst first."""
     groups: dict[RebootAnswer, list[str]] = {}
     for node in status.inventory.nodes:
-        groups.setdefault(_answer_reboot(status, node), []).append(node)
+        groups.setdefault(_answer_reboot(status, node, when), []).append(node)
     answers = (key._replace(nodes=join_first(nodes, MAX_NAMES)) for key, nodes in groups.items())
     return sorted(answers, key=lambda answer: WORST_FIRST.index(answer.verdict))
 
 
-def _answer_reboot(status: StoredSiteStatus, node: str) -> RebootAnswer:
+def _answer_reboot(status: StoredSiteStatus, node: str, when: TimeFormatter) -> RebootAnswer:
     if status.history.running:
         return RebootAnswer(Verdict.UNPROVEN, "WAIT", "not while a drill is running")
     reboot = PlannedOperation(kind=REBOOT, node=node)
@@ -45,22 +49,22 @@ def _answer_reboot(status: StoredSiteStatus, node: str) -> RebootAnswer:
         return RebootAnswer(decision.verdict, decision.word.upper(), describe_problem(problems[0]))
     reason = "not verified yet"
     if status.last is not None and decision.verdict is Verdict.PASS:
-        reason = f"verified {format_age(status.last.taken_at, status.now)}"
+        reason = f"verified {when(status.last.taken_at, status.now)}"
         if status.now - status.last.taken_at <= MAX_AGE:
             return RebootAnswer(Verdict.PASS, "GO", reason)
     results = next((host.results for host in status.hosts if host.name == node), {})
     if (drill := results.get(VerificationMethod.DRILL)) and drill.verdict is Verdict.PASS:
-        reason = f"came back {format_age(drill.at, status.now)}"
+        reason = f"came back {when(drill.at, status.now)}"
         return RebootAnswer(Verdict.PASS, "PASS", reason, needs_verify=True)
     return RebootAnswer(Verdict.UNPROVEN, "UNPROVEN", reason, needs_verify=True)
 
 
-def describe_proof(proof: ScenarioProof, now: datetime) -> str:
+def describe_proof(proof: ScenarioProof, now: datetime, when: TimeFormatter = format_age) -> str:
     """Say what a scenario's latest drill showed, when it last passed, and what that proves."""
     drill, passed_at = proof.line.reported_drill, proof.line.last_passed_at
-    text = f"passed {format_age(drill.started, now)}"
+    text = f"passed {when(drill.started, now)}"
     if drill.verdict is not Verdict.PASS:
         word = "REFUSED" if drill.refused else drill.verdict.upper()
-        last_pass = f"last passed {format_age(passed_at, now)}" if passed_at else "never passed"
-        text = f"{word} {format_age(drill.started, now)}, {last_pass}"
+        last_pass = f"last passed {when(passed_at, now)}" if passed_at else "never passed"
+        text = f"{word} {when(drill.started, now)}, {last_pass}"
     return f"{text} ({proof.state})" if proof.state in _QUALIFIED else text

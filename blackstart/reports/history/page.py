@@ -14,6 +14,7 @@ from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ClusterStatus, ObservedBoot
 from blackstart.model.site.site_kind import TWIN_LIMITS
+from blackstart.model.values.ages import format_date_and_age
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
 from blackstart.observe.clusters.rules import MemberLossOutcome, join_names
@@ -216,13 +217,13 @@ def _add_answers(parent: Element, site: StoredSiteStatus, report: str) -> None:
             f"{answer.word} for {answer.nodes}",
             shorten_reason(answer.reason, BRIEF // 2),
         )
-        for answer in answer_reboots(site)
+        for answer in answer_reboots(site, format_date_and_age)
     ]
     drills = [
         (
             proof.verdict,
             drill_title(proof.line.scenario, proof.line.targets),
-            describe_proof(proof, site.now),
+            describe_proof(proof, site.now, format_date_and_age),
         )
         for proof in proofs
     ]

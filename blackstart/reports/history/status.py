@@ -40,7 +40,7 @@ from blackstart.reports.history.record import (
     open_failures,
 )
 from blackstart.reports.history.verifications import VerifyHistory, describe_problem
-lazy from blackstart.model.values.ages import format_age
+lazy from blackstart.model.values.ages import format_date_and_age
 lazy from blackstart.model.values.text import count, join_with_and
 lazy from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 lazy from blackstart.reports.titles import drill_title
@@ -323,7 +323,8 @@ class StoredSiteStatus:
             case _:
                 text, drill = f" {LAPSES[proof.state]}", line.deciding_drill
                 result = "passed" if drill.verdict is PASS else "failed"
-                detail = f"it {result} {format_age(drill.started, self.now)}; run the drill again"
+                when = format_date_and_age(drill.started, self.now)
+                detail = f"it {result} {when}; run the drill again"
         title = drill_title(line.scenario, line.targets) + " (simulated)" * newest.simulated
         return StatusHeadline(proof.verdict, word, title + text, detail, of_drills=True)
 

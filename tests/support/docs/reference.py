@@ -28,7 +28,8 @@ An inventory is one YAML file that describes one site. `blackstart discover` wri
 - Every duration needs a unit: `90s`, `5m`, `2h`, `8d`. `2m30s` and `5min` also work.
 - Secrets and key files are given as references: `env:NAME` for an environment variable, or
   `file:/path` for a file.
-- The file may be at most {MAX_BYTES // 1024} KiB, enough for about 2500 guests on one line each.
+- The file may be at most {MAX_BYTES // 1024} KiB, also with its aliases expanded. That is
+  enough for about 2500 guests on one line each.
   blackstart finds unlisted guests by itself.
 
 In the tables, required keys are **bold** and defaults are in parentheses. `NAME` stands for a name

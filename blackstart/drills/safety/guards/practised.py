@@ -1,10 +1,10 @@
 """The guard that lets a drill run without a person only after it has passed with one."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
-from blackstart.drills.faults.base import REBOOT_COMMAND, RESTORED_GUESTS, FaultPlan
+from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
@@ -110,10 +110,10 @@ def count_watched_passes(  # noqa: PLR0913
             reading = read(journal)
         except JournalError:
             continue
-        parameters = _recorded_parameters(reading, plan) if plan else {}
-        if plan is not None and parameters.get(REBOOT_COMMAND) != plan.reboot_command_hash:
+        earlier = _recorded_plan(reading, plan) if plan else None
+        if plan and (earlier and earlier.reboot_command_hash) != plan.reboot_command_hash:
             continue
-        if guest and guest not in parameters.get(RESTORED_GUESTS, ()):
+        if guest and not (earlier and guest in earlier.restored_guests):
             continue
         chosen, test = reading.last(StrengthChosen), reading.last(DrillsCombined)
         recorded = chosen.strength if chosen else FaultStrength()
@@ -124,12 +124,13 @@ def count_watched_passes(  # noqa: PLR0913
     return len(passes)
 
 
-def _recorded_parameters(reading: ParsedDrillJournal, plan: FaultPlan) -> dict[str, Any]:
-    """Return the parameters that a journal has for a plan's fault and target."""
+def _recorded_plan(reading: ParsedDrillJournal, plan: FaultPlan) -> FaultPlan | None:
+    """Return the plan that a journal has for the same fault and target."""
     for step in reading.all(FaultPlanned):
         if (step.plan.fault, step.plan.target) == (plan.fault, plan.target):
-            return dict(step.plan.parameters)
-    return {}
+            with suppress(ValueError):  # written by another version
+                return step.plan.parse()
+    return None
 
 
 def journals_of_scenario(

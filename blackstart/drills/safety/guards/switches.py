@@ -85,7 +85,7 @@ def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
             continue
         plans = [planned.plan for planned in reading.all(FaultPlanned)]
         for plan in plans:
-            used = recorded_switch(plan.parameters, node)
+            used = recorded_switch(plan.document(), node)
             if used is None:
                 continue
             if used != identity or _casts_doubt(reading):

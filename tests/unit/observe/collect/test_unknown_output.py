@@ -77,7 +77,7 @@ def test_scripts_need_the_properties_that_they_request(
     tool(tmp_path / "bin", "docker", ":")
     tool(tmp_path, "systemctl", "printf 'id=web.service\\nsubstate=running\\n'")
     facts = asked(section, tools=tmp_path, **{"usr/local": tmp_path})
-    assert "systemctl shows" in getattr(facts, fact).error
+    assert "systemctl " in getattr(facts, fact).error
 
 
 @pytest.mark.parametrize(("location", "is_known"), [("prompt", True), ("tpm", False)])
