@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.subjects.units import should_stay_active
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.runtime.redaction import mask
 
-_PLUMBING = re.compile(r"(systemd-|dbus|polkit|user@|containerd\.|.*getty).*")
+_PLUMBING = re.compile(r"(systemd-|blackstart-|dbus|polkit|user@|containerd\.|.*getty).*")
 
 
 def service_names(state: HostState) -> list[str]:

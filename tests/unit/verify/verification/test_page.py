@@ -6,6 +6,7 @@ import pytest
 
 from blackstart.model.results.finding import CAME_BACK, Severity
 from blackstart.model.results.verdict import Verdict
+from blackstart.verify.verification.services import service_names
 from tests.support.reports.page_text import texts
 from tests.support.verify.scripted_host import NGINX, PHOTOS, finding
 
@@ -72,3 +73,10 @@ def test_status_page_says_host_did_not_fully_come_back_after_a_bad_reboot(home):
     home.reboot()
     home.watch()
     assert "Did not fully come back" in Path("reports/watch/rack.html").read_text()
+
+
+def test_unit_that_finishes_a_reboot_drill_is_no_service_of_the_host(home):
+    state = home.state()
+    units = state.units.value.units
+    units["blackstart-after-reboot-home.service"] = units[NGINX]
+    assert service_names(state) == [NGINX, PHOTOS, "ssh.service"]
