@@ -70,7 +70,7 @@ def require_understood(units: Sequence[Mapping[str, str]], *properties: str) -> 
     for unit in units:
         for name, known in UNIT_STATES.items():
             if name in unit and unit[name] not in known:
-                raise ValueError(f"unknown {name} {unit[name]!r:.40} of {unit.get('Id')}")
+                raise ValueError(f"unknown {name} {unit[name]!r} of {unit.get('Id')}")
 
 
 def parse_properties(lines: Iterable[str]) -> dict[str, str]:

@@ -41,7 +41,7 @@ READERS: Mapping[str, Callable[[Path], object]] = {
     "outages-in-verify": lambda at: past_drills("lab", at),
     "recoveries-in-forecasts": lambda at: boot_recovery_history("lab", at),
     "findings": lambda at: [*runs_of_drills(at, "lab", ())],
-    "number-of-the-next-drill": lambda at: next_chain_link(at, "lab"),
+    "number-of-the-next-drill": lambda at: next_chain_link(at, "lab").document(),
     "date-of-this-machine": lambda at: clock_is_behind(at, 0.0),
     "new-drills-that-people-are-told-of": list_journal_files,
     "report": lambda at: [it.directory for it in load_report_contents(at / "none", at).all_drills],

@@ -200,9 +200,11 @@ def test_registered_secret_does_not_match_the_placeholder():
     ],
 )
 def test_time_is_linear(unit):
-    text = "password token mysql -u @ ? cookie auth eyj ! value define monitor " + unit * (
-        40_000 // len(unit)
-    )
-    began = time.process_time()
-    mask(text)
-    assert time.process_time() - began < 3
+    def cpu_time(length):
+        hints = "password token mysql -u @ ? cookie auth eyj ! value define monitor "
+        began = time.process_time()
+        mask(hints + unit * (length // len(unit)))
+        return time.process_time() - began
+
+    # Eight times the length would take 64 times as long if the time grew quadratically.
+    assert cpu_time(40_000) < 24 * cpu_time(5_000) + 1
