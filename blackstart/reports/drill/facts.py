@@ -55,7 +55,7 @@ class DrillFacts:
 
     @property
     def no_time_reason(self) -> str:
-        """Why there is no recovery time, as a clause that can follow "because"."""
+        """The reason for a missing recovery time, such as "the undo had to restart nginx"."""
         if self.is_repaired_by_undo and self.elapsed_s is not None:
             return f"the undo had to restart {', '.join(self.restarted)}"
         return explain_missing_time(self.summary)

@@ -485,8 +485,7 @@ def _refusal_reasons(recorded: RecordedDrill) -> tuple[str, ...]:
 
 def _refusals_waived_in_simulation(recorded: RecordedDrill) -> tuple[str, ...]:
     waived = (step for step in recorded.journal.all(GuardAnswer) if step.waived == IN_MEMORY)
-    said = [f"{step.guard}: {step.refusal}" for step in waived]
-    return tuple(dict.fromkeys(said))
+    return tuple(dict.fromkeys(f"{step.guard}: {step.refusal}" for step in waived))
 
 
 def _is_plan_only(recorded: RecordedDrill) -> bool:
@@ -581,11 +580,11 @@ def _non_volatile_changes(recorded: RecordedDrill) -> tuple[ChangedFact, ...]:
 
 
 def _drill_environment(recorded: RecordedDrill) -> dict[str, str]:
-    given = recorded.begin_entry.environment
+    environment = recorded.begin_entry.environment
     hosts = recorded.facts_before.hosts if recorded.facts_before else {}
     kernels = {
         f"kernel of {name}": facts.kernel.value
         for name, facts in hosts.items()
         if facts.kernel.value is not None
     }
-    return {**kernels, **{key: str(value) for key, value in given.items()}}
+    return {**kernels, **{key: str(value) for key, value in environment.items()}}

@@ -105,13 +105,18 @@ def pack(
         facts_of(verbatim_summary(recorded), directory).stored_summary()
     )
     places = () if summary.twin else tuple(_chain_entries(directory.parent, summary.site))
-    told = tuple(it for it in findings if it.closed is None or concerns(it, directory.name))
-    files[FINDINGS] = f"{mask_record(_FINDINGS.dump_json(told, indent=1).decode())}\n".encode()
+    packed_findings = tuple(
+        finding
+        for finding in findings
+        if finding.closed is None or concerns(finding, directory.name)
+    )
+    findings_json = _FINDINGS.dump_json(packed_findings, indent=1).decode()
+    files[FINDINGS] = f"{mask_record(findings_json)}\n".encode()
     missed = () if summary.twin else missed_runs(directory.parent, summary.site)
     standing = _describe_chain_position(places, directory.name)
     origin = f"{made_by} made this pack on {format_utc_timestamp(made_at)}."
     files[PAGE] = pack_page(
-        recorded, summary, origin=origin, standing=standing, findings=told, missed=missed
+        recorded, summary, origin=origin, standing=standing, findings=packed_findings, missed=missed
     ).encode()
     manifest = EvidenceManifest(
         site=summary.site,
@@ -235,14 +240,17 @@ def verify_pack(files: Mapping[str, bytes]) -> EvidenceManifest:
                 path.write_bytes(content)
         try:
             recorded = read_directory(directory)
-            told = verbatim_summary(recorded)
+            recomputed = verbatim_summary(recorded)
             if manifest.format >= 8:
-                told = facts_of(told, directory).stored_summary()
+                recomputed = facts_of(recomputed, directory).stored_summary()
         except (JournalError, ValueError, LookupError) as error:
             raise Unproven(f"the pack's journal is invalid: {error}") from error
-    if told.simulated:
+    if recomputed.simulated:
         raise Unproven("the pack's drill was simulated, so it is not evidence of a real site")
-    if not _summary_matches(files.get(f"{DRILL}{SUMMARY}"), told) or told.site != manifest.site:
+    if (
+        not _summary_matches(files.get(f"{DRILL}{SUMMARY}"), recomputed)
+        or recomputed.site != manifest.site
+    ):
         raise Unproven(f"{DRILL}{SUMMARY} does not match the pack's journal")
     own = [place for place in manifest.chain if place.drill == manifest.drill]
     if own and own[0].head != recorded.journal.entries[-1].hash:

@@ -33,7 +33,7 @@ LAPSES: Mapping[ProofState, str] = {
     ProofState.CLOSED: "failed, and was closed without a retest",
     ProofState.EXPIRED: "has not passed recently",
 }
-"""The states in which a scenario's latest result no longer counts, in words."""
+"""Describes each state in which a scenario's latest result does not count."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -170,7 +170,8 @@ class DrillHistoryEntry(Record):
     - ``measure``: what ``recovery_s`` covers; times of different measures are not comparable.
     - ``services``: the outage of each compared service, by host.
     - ``strength``: the values of the fault's parameters.
-    - ``refused``: whether a guard refused it, so that nothing was changed; ``refusals`` say why.
+    - ``refused``: whether a guard refused it, so that nothing was changed.
+    - ``refusals``: the guards' reasons.
     - ``inventory_budget_s``: the shorter budget from the inventory that applied instead, if any.
     - ``alert_s``: the seconds until the owner's monitoring raised an alert, if it did.
     - ``not_run``: whether its test ended before any fault.

@@ -140,7 +140,7 @@ class StoredSiteStatus:
 
     @cached_property
     def _standing(self) -> DrillHistory:
-        """The history without the twins' failures whose findings no longer block."""
+        """The history without the twins' failures that have no blocking finding."""
         twins = (self._without_settled_failures(line, ON_TWINS) for line in self.history.twins)
         return self.history.model_copy(update={"twins": tuple(filter(None, twins))})
 

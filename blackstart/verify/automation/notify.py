@@ -187,8 +187,11 @@ def _record_deliveries(
     deliveries: Sequence[NotificationResult],
 ) -> None:
     """Append the deliveries to each drill's journal, without addresses or secrets."""
-    to = [Delivery(service=it.service, arrived=not it.error, why=it.error) for it in deliveries]
-    step = PeopleTold(sent=at.isoformat(timespec="seconds"), title=sent.title, to=to)
+    outcomes = [
+        Delivery(service=delivery.service, arrived=not delivery.error, why=delivery.error)
+        for delivery in deliveries
+    ]
+    step = PeopleTold(sent=at.isoformat(timespec="seconds"), title=sent.title, to=outcomes)
     for item in recorded:
         try:
             with reopen_journal(item.directory, SystemClock(), machine_directory()) as journal:

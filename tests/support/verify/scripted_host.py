@@ -196,7 +196,7 @@ class Home:
         state = publish.render_mqtt_messages(inventory, DRILLS)["blackstart/rack/state"]
         exported = re.search(r'blackstart_status{.*verdict="(\w+)"} 1', metrics)[1]
         assert banner == exported == state["status"]
-        if banner == "unproven":  # a missing or old proof is no decision
+        if banner == "unproven":  # an expired pass does not change GO or NO-GO
             status = publish.read_status(
                 inventory, history(inventory, DRILLS, date.today()), DRILLS
             )
