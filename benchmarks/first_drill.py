@@ -1,10 +1,8 @@
-"""Time the quick demo, from an empty cache to the report, beside the full one as the baseline.
+"""Time the quick demo, from an empty cache to the report.
 
-    tox -e bench -- first_drill --baseline [--directory CLONE] COMMAND...
     tox -e bench -- first_drill COMMAND...
 
-``COMMAND`` runs ``tox -e demo``, the second time with ``--quick``, in a clean clone of the
-repository in which it starts. Run both on an idle computer, one after the other.
+``COMMAND`` runs ``tox -e demo -- --quick`` in a clean clone, for example with ``.ci/bare-debian``.
 """
 
 import re
@@ -13,14 +11,12 @@ import sys
 import time
 from collections.abc import Sequence
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
 
-import versions
+import results
 
 from blackstart.drivers.time import every
 
-NAME = "first_drill"
 DRILL = r"drill +test_"
 INJECTION = r" *\d\S* +injecting the fault"
 JUDGING = r" *\d\S* +checking the invariants"
@@ -38,13 +34,11 @@ def resident_mib(pid: str) -> float:
     return sum(int(kib) for member, _, kib in rows if member in family) / 1024
 
 
-def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
+def measure(command: Sequence[str]) -> dict[str, Any]:
     """Run a command that must pass, and print its output with the time of each line."""
     began, memory, lines = time.monotonic(), [0.0], [(0.0, "")]
     with (
-        subprocess.Popen(
-            command, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
-        ) as process,
+        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process,
         every(SAMPLE_S, lambda: memory.append(resident_mib(str(process.pid)))),
     ):
         for line in process.stdout or ():
@@ -72,4 +66,4 @@ def seconds_between(lines: Sequence[tuple[float, str]], start: str, end: str) ->
 
 
 if __name__ == "__main__":
-    versions.main(NAME, __doc__, measure)
+    results.keep("first_drill", measure(sys.argv[1:] or sys.exit(__doc__)), {})

@@ -1,17 +1,14 @@
 """What drills take beyond the outage itself: guards, the look before, proofs, the verdict.
 
-    tox -e bench -- overhead [DRILLS]
+    sudo tox -e bench -- overhead
 
-``DRILLS`` is a folder with the evidence of past drills (``reports/drills``); those count that broke
-something and passed. Beside them, a service of a host as fast as this computer is restarted, which
-needs root. The outage lasts from the fault until the last subject was back; the time for which
-everything must then hold is the site's own and does not count.
+The drill restarts a service on a host as fast as this computer. The outage lasts from the fault
+until the last subject was back. The hold time is the site's own, and does not count.
 
 The alternative restarts the same service, in turns with our drill: a test written by hand with
 fabric and tenacity, which has no guard, no undo and no evidence. Both are timed as whole commands.
 """
 
-import argparse
 import json
 import subprocess
 import sys
@@ -28,7 +25,7 @@ from one_host import ADDRESS, HOLD_S, STARTS_S, one_host
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
 
-GOAL_S, VERDICT_GOAL_S = 3.0, 15.0
+VERDICT_GOAL_S = 15.0
 ROUNDS = 1 if results.SHORT else 5
 BOUND_S = 600
 BY_HAND = f"""\
@@ -131,21 +128,6 @@ def of_one_host() -> dict[str, Any]:
     return result | {"command_s": round(median(ours), 1), "by_hand_s": round(median(by_hand), 1)}
 
 
-def main() -> None:
-    """Print the median of each phase, and keep all."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("drills", type=Path, nargs="?", default=Path("reports/drills"))
-    folder = parser.parse_args().drills
-    rack = of(sorted(file.parent for file in folder.glob("*/journal.jsonl")))
-    if rack is None:
-        print(f"no drill in {folder} broke something and passed: the rack's figures are kept")
-    sites = {**({"rack": rack} if rack else {}), "one host": of_one_host()}
-    print(json.dumps(sites, indent=1))
-    # Most of it is waiting, which takes as long on any computer.
-    figures = {f"{name}: beyond it in s": site["rounds"] for name, site in sites.items()}
-    result = {"goal_s": GOAL_S, **results.earlier("overhead", "rack"), **sites}
-    results.keep("overhead", result, figures)
-
-
 if __name__ == "__main__":
-    main()
+    measured = of_one_host()
+    results.keep("overhead", measured, {"overhead in s": measured["rounds"]})

@@ -1,154 +1,125 @@
-"""Compare two installations of blackstart on one host: ``verify``, and a drill to its verdict.
+"""Compare this checkout with an earlier revision, each installed from a wheel. Needs root.
 
-    tox -e bench -- releases EARLIER CURRENT INVENTORY -k DRILL
+    tox -e bench -- releases REVISION
 
-EARLIER and CURRENT are ``blackstart`` executables, each installed from a wheel. The inventory has
-one disposable host with cgroups version 2, for which ``verify`` says GO. ``-k`` selects one drill,
-which injects its real fault in every round. The installations take turns, after an unmeasured round
-that fills the caches.
+For a CPU time, both run at the same time on one CPU, so that other load slows both alike. For the
+reboot drill, they take turns. A first round fills the caches, and does not count.
 """
 
 import argparse
-import json
 import os
-import resource
+import shutil
 import subprocess
 import sys
 import time
-from collections import defaultdict
-from dataclasses import dataclass
+import venv
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
-from statistics import median
-from tempfile import TemporaryDirectory
+from tempfile import TemporaryDirectory, mkdtemp
 
 import results
-from host_cost import Meter
+from home_site import docker_server, run_containers
 
-from blackstart.connect.wiring import connect
-from blackstart.loader.inventory import load
-from blackstart.model.site.inventory import Inventory
-from blackstart.secrets import resolve_path
+from tests.support.machines.debian.host import ADDRESS, DebianHost
+from tests.support.paths import ROOT
 
-TIMEOUT_S = 600
-
-
-@dataclass(frozen=True)
-class Installation:
-    """An executable, and the directory that holds its copy of the inventory and its results."""
-
-    executable: Path
-    directory: Path
-
-    def run(self, *arguments: str) -> list[tuple[float, str]]:
-        """Return each line of a command's output with its time; exit if the command fails."""
-        state = str(self.directory / "state")
-        # PYTHONPATH would replace the installed package, and other variables its bytecode.
-        inherited = {
-            key: value for key, value in os.environ.items() if not key.startswith("PYTHON")
-        }
-        began = time.monotonic()
-        with subprocess.Popen(
-            ["timeout", str(TIMEOUT_S), self.executable, *arguments],
-            cwd=self.directory,
-            env={**inherited, "BLACKSTART_STATE": state, "XDG_STATE_HOME": state},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        ) as process:
-            lines = [(time.monotonic() - began, line) for line in process.stdout or ()]
-        if process.returncode:
-            output = "".join(line for _, line in lines)
-            sys.exit(f"{output}{process.args} exited with {process.returncode}")
-        return lines
+CONTAINERS = 5
+SAMPLE = ROOT / "tests/released/0.9.0"
+SITE = f"""\
+site: home
+domain: home.test
+hold: 3s
+settle: 3s
+ssh: {{user: root, key: "file:~/id_ed25519", known_hosts: "file:~/known_hosts"}}
+nodes:
+  home: {{address: {ADDRESS}, role: host, may_break: {{reboot: {{until: 2999-01-01}}}}}}
+"""
+SHORT_COMMANDS = {
+    "verify HOST": f"verify root@{ADDRESS} --ssh-key ../id_ed25519 --known-hosts ../known_hosts",
+    "drill --simulated": "drill --simulated",
+    "history": "history --inventory=site.yaml",
+    "findings list": "findings list --inventory=site.yaml",
+}
+REBOOT = "drill --inventory=home.yaml --arm=home -k test_node_reboot[home]"
 
 
-def verify_arguments(site: Inventory) -> list[str]:
-    """Return the arguments of ``verify HOST`` for the site's only node."""
-    ((name, node),) = site.nodes.items()
-    login = site.ssh_of(name)
-    if login is None or login.key is None or login.known_hosts is None:
-        sys.exit(f"the inventory must give `key:` and `known_hosts:` for {name}")
-    return [
-        "verify",
-        f"{login.user}@{node.address}:{login.port}",
-        f"--ssh-key={resolve_path(login.key, None)}",
-        f"--known-hosts={resolve_path(login.known_hosts, None, private=False)}",
-    ]
+def install(source: str, directory: Path) -> Path:
+    """Install a version into a new environment, and return its executable."""
+    venv.create(directory, with_pip=True)
+    subprocess.run([directory / "bin/pip", "install", "-q", source], check=True, timeout=900)
+    return directory / "bin/blackstart"
 
 
-def cpu_time_s(installation: Installation, arguments: list[str]) -> float:
-    """Return the CPU time of a command, including its child processes."""
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    installation.run(*arguments)
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+def run(server: DebianHost, program: Path, directory: Path, arguments: str, cpus: str) -> float:
+    """Run a command that must succeed on the server's network, and return its CPU time."""
+    prefix = ("taskset", "-c", cpus, "env", f"--chdir={directory}", "BLACKSTART_STATE=state")
+    timed = ("bash", "-c", 'TIMEFORMAT="%U %S"; time "$@"', "time")
+    output = server.run_program(*prefix, *timed, str(program), *arguments.split()).check()
+    return sum(map(float, output.splitlines()[-1].split()))
 
 
-def drill_times(
-    installation: Installation, arguments: list[str], hold_s: float, meter: Meter
-) -> dict[str, float]:
-    """Return a drill's seconds without outage and hold time, their parts, and the host's CPU."""
-    lines: list[tuple[float, str]] = []
-    cost = meter.measure(lambda: lines.extend(installation.run(*arguments)))
-    (verdict_s,) = (at for at, line in lines if line.startswith("PASS"))
-    latest = max(installation.directory.glob("reports/drills/*/summary.json"))
-    summary = json.loads(latest.read_text())
-    marks = summary["marks"]
-    total_s = verdict_s - (marks["recovered_at"] - marks["injected_at"]) - hold_s
-    startup_s = verdict_s - summary["duration_s"]
-    before_s = marks["injected_at"] - summary["began_at"]
-    return {
-        "drill": total_s,
-        "startup": startup_s,
-        "before": before_s,
-        "after": total_s - startup_s - before_s,
-        "host": cost["cpu_s"],
-    }
+def compare_cpu_times(
+    server: DebianHost, programs: Sequence[Path], arguments: str
+) -> Callable[[], list[float]]:
+    """Return a function that runs both versions at once, each in its copy of the stored sample."""
+    copies = [Path(mkdtemp(dir=server.home)) for _ in programs]
+    for copy in copies:
+        if "site.yaml" in arguments:
+            shutil.copytree(SAMPLE, copy, dirs_exist_ok=True)
+    cpu = str(max(os.sched_getaffinity(0)))
+
+    def run_both() -> list[float]:
+        with ThreadPoolExecutor() as pool:
+            return [
+                *pool.map(partial(run, server, arguments=arguments, cpus=cpu), programs, copies)
+            ]
+
+    return run_both
+
+
+def time_reboot(server: DebianHost, program: Path) -> float:
+    """Run a reboot drill in a new directory, and return the whole command's elapsed time."""
+    directory = Path(mkdtemp(dir=server.home))
+    (directory / "home.yaml").write_text(SITE)
+    cpus = ",".join(map(str, os.sched_getaffinity(0)))
+    began = time.monotonic()
+    with ThreadPoolExecutor() as pool:
+        booted = pool.submit(lambda: (server.wait_until_off(), server.boot()))
+        run(server, program, directory, f"{REBOOT} --no-report", cpus)
+        booted.result()
+    return time.monotonic() - began
 
 
 def main() -> None:
-    """Measure both installations in alternation, and store the medians."""
+    """Measure both versions, and store the results."""
     parser = argparse.ArgumentParser(description=__doc__)
-    for name in ("earlier", "current", "inventory"):
-        parser.add_argument(name, type=Path)
-    parser.add_argument("-k", dest="drill", required=True)
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("revision")
+    parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
-    site = load(options.inventory)
-    verify = verify_arguments(site)
-    drill = ["drill", "--inventory=site.yaml", f"--arm={site.site}", "-k", options.drill]
-    rounds: dict[str, list[float]] = defaultdict(list)
-    with TemporaryDirectory() as earlier, TemporaryDirectory() as current, connect(site) as live:
-        meter = Meter(live.runner, next(iter(site.nodes)))
-        meter.calibrate()
-        installations = {
-            "earlier": Installation(options.earlier.absolute(), Path(earlier)),
-            "current": Installation(options.current.absolute(), Path(current)),
+    figures = {}
+    with (
+        TemporaryDirectory(dir="/var/tmp") as scratch,
+        docker_server(Path(scratch, "server")) as server,
+    ):
+        sources = {"earlier": f"git+{ROOT.as_uri()}@{options.revision}", "current": str(ROOT)}
+        programs = [install(source, Path(scratch, name)) for name, source in sources.items()]
+        run_containers(server, CONTAINERS)
+        measurements = {
+            f"`{title}`, CPU time": compare_cpu_times(server, programs, arguments)
+            for title, arguments in SHORT_COMMANDS.items()
         }
-        versions = {
-            name: installation.run("--version")[0][1].split()[-1]
-            for name, installation in installations.items()
-        }
-        for installation in installations.values():
-            (installation.directory / "site.yaml").write_bytes(options.inventory.read_bytes())
-            installation.run(*verify)
-            installation.run(*drill, "--plan")
-        for _ in range(options.rounds):
-            for name, installation in installations.items():
-                figures = {"verify": cpu_time_s(installation, verify)}
-                figures |= drill_times(installation, drill, site.hold, meter)
-                for figure, seconds in figures.items():
-                    rounds[f"{name} {figure}"].append(seconds)
-                    print(f"{name} {figure}: {seconds:.2f} s", flush=True)
-    result = {
-        **versions,
-        "drill": options.drill,
-        "services": len(site.services),
-        "rounds": options.rounds,
-        "medians": {name: round(median(seconds), 2) for name, seconds in rounds.items()},
-    }
-    results.keep("releases", result, rounds)
+        measurements["a reboot drill, elapsed"] = lambda: [
+            time_reboot(server, program) for program in programs
+        ]
+        for title, measure in measurements.items():
+            _, *rounds = (measure() for _ in range(1 + options.rounds))
+            figures[title] = [[round(seconds, 2) for seconds in pair] for pair in rounds]
+            print(title, *figures[title], file=sys.stderr)
+    result = {"earlier": options.revision, "containers": CONTAINERS, "rounds": options.rounds}
+    ratios = {title: [new / old for old, new in pairs] for title, pairs in figures.items()}
+    results.keep("releases", result | {"seconds": figures}, ratios)
 
 
 if __name__ == "__main__":

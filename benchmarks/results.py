@@ -13,8 +13,6 @@ from typing import Any
 
 import page
 
-from blackstart import __version__
-
 LOOP = "sum(i * i for i in range(10**6))"
 SECONDS = ", s"
 """Ends the name of a figure that follows the speed of the computer."""
@@ -38,10 +36,10 @@ def machine() -> dict[str, Any]:
     }
 
 
-def revision(directory: Path = Path(__file__).parent) -> str:
-    """Return the abbreviated commit that is checked out in a directory."""
+def revision() -> str:
+    """Return the abbreviated commit of this checkout."""
     git = ["git", "rev-parse", "--short=8", "HEAD"]
-    return subprocess.check_output(git, cwd=directory, text=True, timeout=60).strip()
+    return subprocess.check_output(git, cwd=Path(__file__).parent, text=True, timeout=60).strip()
 
 
 def spread(rounds: Sequence[float]) -> list[float]:
@@ -52,19 +50,12 @@ def spread(rounds: Sequence[float]) -> list[float]:
     return [round(it, 2) for it in (low, median(rounds), high)]
 
 
-def earlier(name: str, part: str) -> dict[str, Any]:
-    """A part of the stored result, with its own day: for a run that cannot measure it."""
-    file = page.RESULTS / f"{name}.json"
-    stored = json.loads(file.read_text()) if file.exists() else {}
-    return {part: {"day": stored["day"], **stored[part]}} if part in stored else {}
-
-
 def keep(name: str, result: Mapping[str, Any], figures: Mapping[str, Sequence[float]]) -> None:
     """Store a result, and write the page. ``figures``: what is compared, each with its rounds."""
     file = page.RESULTS / f"{name}.json"
     on = machine()
     day = datetime.now(UTC).date().isoformat()
-    kept = {"day": day, "checkout_version": __version__, "machine": on, "checkout": revision()}
+    kept = {"day": day, "machine": on, "checkout": revision()}
     kept |= result
     kept["figures"] = {what: spread(rounds) for what, rounds in figures.items()}
     if SHORT:

@@ -1,8 +1,7 @@
 """The test suite's speed patches, and all of its uses of other projects' private names.
 
 ``BLACKSTART_SPEED_PATCHES=0`` switches them off; the tests must also pass that way. A patch belongs
-here only if it saves 5% of the fast suite, whose present size and time are in
-``benchmarks/README.md``. The savings below are for an earlier suite of 19,000 tests, which took 10
+here only if it saves 5% of the fast suite. The savings below are for 19,000 tests, which took 10
 minutes on two cores without the patches. Each is the cost of one call on an AMD EPYC virtual
 machine, times the number of calls:
 

@@ -28,7 +28,7 @@ from blackstart.runtime.files import locked
 # OpenIPMI's emulator of a management controller.
 #
 # The release before starts a process in an emulated machine five times as slowly (QEMU 7.2 beside
-# 10.0, ``benchmarks/``), and a rack on emulated processors is as fast as it starts processes. So
+# 10.0), and a rack on emulated processors is as fast as it starts processes. So
 # the host's own QEMU is not asked for, and every host runs the same one.
 
 PACKAGES = ("qemu-system-x86", "openipmi")

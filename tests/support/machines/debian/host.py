@@ -93,13 +93,13 @@ class DebianHost:
         if self._nspawn:
             self._nspawn.wait(TIMEOUT_S)
 
-    def boot(self) -> None:
-        """Start the host, and wait until systemd has finished its jobs."""
+    def boot(self, uptime_s: int = 0) -> None:
+        """Start the host with this uptime, and wait until systemd has finished its jobs."""
         self._boots += 1
         variables = {
             "BOOT": str(self._boots),
-            "MONOTONIC": str(int(time.monotonic())),
-            "UPTIME": str(int(time.clock_gettime(time.CLOCK_BOOTTIME))),
+            "MONOTONIC": str(uptime_s - int(time.monotonic())),
+            "UPTIME": str(uptime_s - int(time.clock_gettime(time.CLOCK_BOOTTIME))),
         }
         console = self.directory / "console.log"
         with console.open("ab") as log:
@@ -118,11 +118,11 @@ class DebianHost:
             time.sleep(0.2)
         self.console(_SH("hide_container")).check()
 
-    def reboot(self) -> None:
+    def reboot(self, uptime_s: int = 0) -> None:
         """Shut the host down cleanly, and boot it again."""
         self.console("systemctl reboot")
         self.wait_until_off()
-        self.boot()
+        self.boot(uptime_s)
 
     def wait_until_off(self) -> None:
         """Wait for the end of a shutdown or a reboot. The host stays off until ``boot``."""

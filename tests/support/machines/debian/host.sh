@@ -100,8 +100,8 @@ for number in 0 1; do
 done
 ip neighbour flush all
 export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
-# The time namespace makes the host's uptime start at zero.
-exec unshare --time --monotonic="-$MONOTONIC" --boottime="-$UPTIME" --fork \
+# The time namespace gives the host an uptime of its own.
+exec unshare --time --monotonic="$MONOTONIC" --boottime="$UPTIME" --fork \
     systemd-nspawn --quiet --boot --directory=/run/host/root --machine=home \
     --register=no --keep-unit --console=read-only --link-journal=no --resolv-conf=off \
     --timezone=off --network-namespace-path=/run/netns/host --capability=CAP_NET_ADMIN \
