@@ -90,7 +90,7 @@ class Maas(Hosted):
     """A reference to the API key, ``CONSUMER:TOKEN:SECRET`` as ``maas apikey`` prints it.
     ``docs/how-to/maas.md`` lists the rights that it needs."""
     ca: FileReference | None = None
-    """A reference to the CA certificate that MAAS's certificate is verified against."""
+    """A reference to the CA certificate that verifies MAAS."""
     fingerprint: Fingerprint | None = None
     """The SHA-256 fingerprint that MAAS's certificate must have, instead of ``ca``."""
     host: Annotated[Label | None, _HOST_KEY] = None
@@ -98,7 +98,7 @@ class Maas(Hosted):
     controllers run on several hosts, name the one that serves DHCP, and give the others
     ``runs: [maas]``."""
     budget: Budget | None = None
-    """The time within which the API and the controllers' services must work again after a fault.
+    """How long the API and the controllers' services may take to recover.
     The default is two minutes more than the budget of ``host``, or 10 minutes without one."""
 
 
@@ -126,7 +126,7 @@ class DhcpServer(Hosted):
     interface: Interface
     """The interface of the machine that runs blackstart on which requests are sent."""
     budget: Budget = 120.0
-    """The time within which the server must answer again after a fault."""
+    """How long the server may take to recover."""
     lease: bool = False
     """Whether a drill may take a real lease, renew it and release it."""
 
@@ -275,7 +275,7 @@ class ProxmoxAccess(InventorySection):
     token: Reference | None = None
     """A reference to an API token, written as ``USER@REALM!ID=UUID``."""
     ca: FileReference | None = None
-    """A reference to the CA certificate that the nodes' certificates are verified against."""
+    """A reference to the CA certificate that verifies the nodes."""
     fingerprint: Fingerprint | None = None
     """The SHA-256 fingerprint that every node's certificate must have, instead of ``ca``. If the
     nodes have different certificates, set ``fingerprint`` on each node."""
@@ -287,7 +287,7 @@ Consents = dict[FaultName, Consent]
 
 
 class Attestation(InventorySection):
-    """Your statement of something that you tested yourself and blackstart cannot read."""
+    """Your statement of something that you tested and blackstart cannot read."""
 
     until: date
     """The last day on which the statement is valid."""
@@ -335,12 +335,12 @@ class Node(InventorySection):
     may_break: Consents = {}
     """The faults that drills may inject into this node. Any other fault is refused."""
     boot_budget: Budget = 300.0
-    """The time within which the node must be up again after a fault."""
+    """How long the node may take to recover."""
     stop_budget: Budget | None = None
     """How long the node takes to shut down with its guests. It is used only until a shutdown has
     been measured."""
     stand_ins: tuple[str, ...] = ()
-    """The parts of this node that are emulated rather than real, as text for reports."""
+    """The parts of this node that reports list as emulated."""
 
     @property
     def controllers(self) -> dict[str, Redfish | Ipmi]:
@@ -367,7 +367,7 @@ class Guest(InventorySection):
     names: tuple[Fqdn, ...] = ()
     """The guest's fully qualified DNS names. If there is a ``dns`` section, list them there too."""
     budget: Budget = 300.0
-    """The recovery time objective: the time within which the guest must be up again after a fault.
+    """The recovery time objective: how long the guest may take to recover.
     """
     rpo: Duration | None = None
     """The recovery point objective: the maximum age of the guest's newest backup. The default is
@@ -392,7 +392,7 @@ class Guest(InventorySection):
     may_break: Consents = {}
     """The faults that drills may inject into this guest. Any other fault is refused."""
     stand_ins: tuple[str, ...] = ()
-    """The parts of this guest that are emulated rather than real, as text for reports."""
+    """The parts of this guest that reports list as emulated."""
     role: Literal["nas"] | None = None
     """``nas`` for a storage server. It is optional if ``mounts`` names the guest as a server."""
 
@@ -403,7 +403,7 @@ class NameServer(Hosted):
     address: Address
     """The IP address of the server."""
     budget: Budget = 120.0
-    """The time within which the server must answer again after a fault."""
+    """How long the server may take to recover."""
 
 
 class Name(InventorySection):
@@ -447,9 +447,9 @@ class Service(Hosted):
     expect_status: Annotated[int, Field(ge=100, le=599)] = 200
     """The HTTP status code that the URL must return."""
     ca: FileReference | None = None
-    """A reference to the CA certificate that an https URL is verified against."""
+    """A reference to the CA certificate for an https URL."""
     budget: Budget = 300.0
-    """The time within which the service must answer again after a fault."""
+    """How long the service may take to recover."""
 
 
 class NfsMount(InventorySection):
@@ -467,7 +467,7 @@ class NfsMount(InventorySection):
     protocol: Literal["nfs", "smb"] = "nfs"
     """The protocol of the share."""
     budget: Budget = 120.0
-    """The time within which the mount must answer again after a fault."""
+    """How long the mount may take to recover."""
 
 
 class NeverDown(InventorySection):
@@ -569,7 +569,7 @@ class Certificate(InventorySection):
     port: Port
     """The TLS port."""
     ca: FileReference
-    """A reference to the CA certificate that the certificate is verified against."""
+    """A reference to the CA certificate."""
 
 
 class Tolerance(InventorySection):
@@ -637,7 +637,7 @@ class Inventory(InventorySection):
     site: Hostname
     """The name of the site. A drill changes nothing unless you pass this name to ``--arm``."""
     rack: Literal["pve", "libvirt", "demo", "quick"] | None = None
-    """Marks the inventory of the built-in practice rack. Leave it out for your own site."""
+    """Marks an inventory of the practice rack. Omit it for your own site."""
     domain: Domain
     """The DNS domain of the machines, such as ``home.arpa``."""
     ssh: Ssh = SshAccess.model_construct()
@@ -712,12 +712,11 @@ class Inventory(InventorySection):
     """The hold time: how long everything must answer without interruption to count as recovered."""
     settle: Annotated[float, duration_range_validator("0s", "1h")] = 30.0
     """How long after a recovery the site may take to return to its earlier state, for example while
-    DNS caches expire. A drill waits once for the site's state, DNS names and DHCP offers together,
-    not once for each."""
+    DNS caches expire. The site's state, DNS names and DHCP offers share this time."""
     real: tuple[str, ...] = ()
-    """The systems of the site that are real rather than emulated, as text for reports."""
+    """The systems that reports list as real."""
     stand_ins: tuple[str, ...] = ()
-    """The systems of the site that are emulated, as text for reports."""
+    """The systems that reports list as emulated."""
 
     _network: SiteNetwork | None = PrivateAttr(default=None)
 

@@ -50,7 +50,7 @@ class MonitorServer(InventorySection):
     """A reference to that user's password. Without `user`: a bearer token, or Uptime Kuma's API
     key."""
     ca: FileReference | None = None
-    """The CA file for an ``https`` URL. Without it, the sending machine's trust store is used."""
+    """A reference to the server's CA certificate, instead of the sending machine's trust store."""
 
     @model_validator(mode="after")
     def _require_location_and_password(self) -> MonitorServer:

@@ -25,9 +25,9 @@ class Redfish(InventorySection):
     user: str
     """An account on the BMC that may switch the power."""
     password: Reference
-    """The account's password."""
+    """A reference to the account's password."""
     ca: FileReference | None = None
-    """The CA file that verifies the BMC's certificate, instead of the system's trust store."""
+    """A reference to the BMC's CA certificate, instead of the system's trust store."""
 
     @property
     def host(self) -> str:
@@ -59,7 +59,7 @@ class Ipmi(InventorySection):
     user: Annotated[str, Field(min_length=1, max_length=16)]
     """An account on the BMC with the privilege level Operator."""
     password: Reference
-    """The account's password, at most 20 bytes long."""
+    """A reference to the account's password, which has at most 20 bytes."""
 
     @property
     def host(self) -> str:

@@ -71,7 +71,7 @@ class _Plug(InventorySection):
     port: Port = HTTP_PORT
     """The port of the plug's HTTP API."""
     password: Reference | None = None
-    """The password of the plug's web interface, if it has one."""
+    """A reference to the password of the plug's web interface."""
 
     @property
     def url(self) -> str:
@@ -129,7 +129,7 @@ class FenceAgent(InventorySection):
     options: dict[Identifier, OptionValue] = Field(default={})
     """The "STDIN parameters" from the agent's manual page, such as ``ip`` and ``plug``."""
     secrets: dict[Identifier, Reference] = Field(default={})
-    """The parameters whose values are secret, such as ``password``."""
+    """References to the secret parameters, such as ``password``."""
 
     @model_validator(mode="after")
     def _check_option_names(self) -> FenceAgent:
@@ -164,7 +164,7 @@ class PowerCommands(InventorySection):
     status: ShellLine
     """The command that prints ``on`` or ``off`` (or ``true`` or ``false``)."""
     secrets: dict[Identifier, Reference] = Field(default={})
-    """Environment variables for the commands, each with a reference to its secret value."""
+    """References to secrets, which the commands get as environment variables."""
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -190,7 +190,7 @@ class PowerSwitch(InventorySection):
     commands: PowerCommands | None = None
     """Your own commands, for example for Home Assistant, Kasa or PiKVM."""
     by_hand: Literal[True] | None = None
-    """With ``true``, blackstart asks you to pull the plug and to put it back."""
+    """blackstart asks you to pull the plug and to put it back."""
     reached_through: tuple[str, ...] | None = None
     """The nodes and guests that are needed to operate the switch, such as the guest that runs Home
     Assistant. It is required with ``commands``, and may be ``[]``."""

@@ -17,7 +17,7 @@ class RebootCommand(InventorySection):
     run: ShellLine
     """The command. It may return at once, fail when its connection drops, or never return."""
     secrets: dict[Identifier, Reference] = Field(default={})
-    """Environment variables for the command, each with a reference to its secret value."""
+    """References to secrets, which the command gets as environment variables."""
 
 
 def _check_nodes(document: Document) -> Iterator[InventoryProblem]:

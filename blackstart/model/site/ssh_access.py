@@ -29,7 +29,7 @@ class SshLogin(InventorySection):
     key: FileReference | None = None
     """A reference to the private key. Without one, the ssh agent's keys are used."""
     known_hosts: FileReference = "file:~/.ssh/known_hosts"
-    """A reference to the file that host keys are verified against."""
+    """A reference to the file of trusted host keys."""
     host_key_alias: str | None = None
     """A name under which to look up the host key, besides the host's address and name."""
     more_keys: tuple[FileReference, ...] = ()

@@ -1,5 +1,6 @@
 """Generate the reference pages for inventory keys, commands and simulated failures."""
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -8,6 +9,7 @@ import click
 from blackstart.cli.main import blackstart
 from blackstart.loader.file import MAX_BYTES
 from blackstart.loader.schema import json_schema
+from blackstart.model.site.inventory import HOST_KEYS
 from blackstart.model.values.durations import PATTERN
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 
@@ -29,11 +31,12 @@ An inventory is one YAML file that describes one site. `blackstart discover` wri
 - Secrets and key files are given as references: `env:NAME` for an environment variable, or
   `file:/path` for a file.
 - The file may be at most {MAX_BYTES // 1024} KiB, also with its aliases expanded. That is
-  enough for about 2500 guests on one line each.
-  blackstart finds unlisted guests by itself.
+  enough for about 2500 guests on one line each, and blackstart finds unlisted guests by itself.
 
-In the tables, required keys are **bold** and defaults are in parentheses. `NAME` stands for a name
-that you choose, and `[]` for an entry of a list.
+Required keys are **bold**, and defaults are in parentheses. A key's type follows its name, unless
+it is text, or the default or the meaning shows it. `NAME` stands for a name that you choose, and
+`[]` for an entry of a list. Where a row has both `host` and `guest`, `guest` is the earlier name of
+that key.
 
 """
 COMMANDS = """\
@@ -45,8 +48,9 @@ COMMANDS = """\
 Exit codes are 0 for pass, 1 for fail, 2 for a usage or inventory error, and 3 for unproven.
 Without `--inventory`, a command uses the [default site](../how-to/sites.md#the-default-site).
 `--drills` is where drills are kept, by default `reports/drills`. `--json -` writes to standard
-output. `drill` passes other options to pytest, among them `-k`, `--plan`, `--waive`, `--attended`,
-`--unattended`, `--drills`, [`--testinfra`](../how-to/monitors.md) and
+output. `drill` passes other options to pytest, among them `-k`, `--plan`, `--set`, `--waive`,
+`--attended`, `--unattended`, `--allow-self`, `--if-reboot-pending`, `--drills`,
+[`--testinfra`](../how-to/monitors.md) and
 [`--refuse-blockers`](guards.md).
 
 | `blackstart ...` | purpose | options |
@@ -65,6 +69,27 @@ as `5m`.
 | name | example | what goes wrong |
 |---|---|---|
 """
+WORLD_GROUPS = {
+    "A node's reboot, a guest's reboot or the arming of a dead-man timer fails with an error.": (
+        "reboot_refused",
+        "guest_reboot_fails",
+        "arm_refused",
+    ),
+    "A node's reboot or shutdown, a guest's reboot, a BMC's power cycle, an image import, the "
+    "rack's power events or the arming of a dead-man timer is accepted, but has no effect.": (
+        "reboot_swallowed",
+        "guest_reboot_swallowed",
+        "power_swallowed",
+        "import_swallowed",
+        "history_swallowed",
+        "arm_swallowed",
+    ),
+}
+"""The simulated failures that differ only in the operation, by their common description."""
+EXPLAINED_AT_KEY = {"commands", "etc_pve", "jump", "may_break"}
+EXPLAINED_AT_KEY |= {"power_returns", "power_switch", "reboot_command"}
+"""The keys of sections whose description adds to that of the section, so that they need a row."""
+SECTION_TYPES = {"section", "section for each name", "list of sections"}
 Part = dict[str, Any]
 
 
@@ -79,24 +104,59 @@ class _Sections:
     def __init__(self, parts: dict[str, Part]) -> None:
         self._parts = parts
         self._places: dict[str, str] = {}
+        self._place_by_row: dict[str, str] = {}
 
     def lines(self, place: str, part: Part) -> Iterator[str]:
         """Yield a section with a row for each key, then the sections within it."""
         known = set(self._places)
-        rows = []
-        for key, value in part["properties"].items():
-            kind = self._kind(value, f"{place}.{key}" if place else key)
-            shown = f"**`{key}`**" if key in part.get("required", ()) else f"`{key}`"
-            meaning = value.get("description", "").replace("``", "`")
-            rows.append((shown + _default(value.get("default")), kind, meaning))
-        columns = 3 if any(meaning for *_, meaning in rows) else 2
+        rows, links = self._rows_and_links(place, part)
         yield f"## `{place}`\n" if place else "## Top level\n"
         yield part["description"].replace("``", "`") + "\n"
-        for row in (("key", "value", "meaning"), ("---",) * 3, *rows):
-            yield f"| {' | '.join(row[:columns])} |"
-        yield ""
+        if shared := self._shared_keys(place, rows):
+            source = self._place_by_row[rows[shared[0]]]
+            required = part.get("required", ())
+            keys = ", ".join(_emphasised(f"`{key}`", is_required=key in required) for key in shared)
+            yield f"These keys are the same as in `{source}`: {keys}.\n"
+        if rows := {key: row for key, row in rows.items() if key not in shared}:
+            yield from ("| key | meaning |", "| --- | --- |", *rows.values(), "")
+        if links:
+            yield f"Sections: {', '.join(links)}.\n"
         for name in [it for it in self._places if it not in known]:
             yield from self.lines(self._places[name], self._parts[name])
+
+    def _rows_and_links(self, place: str, part: Part) -> tuple[dict[str, str], list[str]]:
+        """Return a row for each key, or a link if the key only opens a section."""
+        properties = dict(part["properties"])
+        required = {key for it in (part, *part.get("anyOf", ())) for key in it.get("required", ())}
+        host_key, earlier_key = HOST_KEYS
+        has_earlier_key = host_key in properties and properties.pop(earlier_key, None)
+        rows, links = {}, []
+        for key, value in properties.items():
+            kind = self._kind(value, f"{place}.{key}" if place else key)
+            meaning = value["description"].replace("``", "`")
+            cell = _emphasised(f"`{key}`", is_required=key in required)
+            if kind in SECTION_TYPES:
+                inner = [*self._places.values()][-1]
+                link = f"[`{inner.removeprefix(f'{place}.')}`](#{re.sub(r'\W', '', inner).lower()})"
+                cell = _emphasised(link, is_required=key in required)
+                if key not in EXPLAINED_AT_KEY:
+                    links.append(cell)
+                    continue
+            else:
+                cell += _default_and_type(kind, _default(value.get("default")), meaning)
+            if key == host_key and has_earlier_key:
+                cell += f", `{earlier_key}`"
+            rows[key] = f"| {cell} | {meaning} |"
+        return rows, links
+
+    def _shared_keys(self, place: str, rows: dict[str, str]) -> list[str]:
+        """Return the keys that one earlier section describes identically, if there are several."""
+        keys_by_place: dict[str, list[str]] = {}
+        for key, row in rows.items():
+            keys_by_place.setdefault(self._place_by_row.setdefault(row, place), []).append(key)
+        keys_by_place.pop(place, None)
+        keys = max(keys_by_place.values(), key=len, default=[])
+        return keys if len(keys) > 2 else []
 
     def _kind(self, value: Part, where: str) -> str:  # noqa: PLR0911 - a kind of value each
         if "$ref" in value:
@@ -107,7 +167,7 @@ class _Sections:
         if "enum" in value:
             return ", ".join(f"`{item}`" for item in value["enum"])
         if "const" in value:
-            return f"`{value['const']}`"
+            return f"`{_as_yaml(value['const'])}`"
         match value.get("type"):
             case "object":
                 inner = value.get("additionalProperties")
@@ -126,10 +186,29 @@ class _Sections:
         return formats.get(value.get("format", ""), "text")
 
 
+def _emphasised(key: str, *, is_required: bool) -> str:
+    return f"**{key}**" if is_required else key
+
+
+def _default_and_type(kind: str, default: str, meaning: str) -> str:
+    """Return what follows a key: its default, and its type unless that is evident."""
+    is_evident = (
+        kind == "text"
+        or (default and kind in {"boolean", "duration"})
+        or (kind.endswith(" address") and kind in meaning)
+        or (kind == "1 to 65535" and "port" in meaning)
+    )
+    return default if is_evident else f"{default}: {kind}"
+
+
 def _default(value: object) -> str:
     if value in (None, []) or isinstance(value, dict):
         return ""
-    return f" (`{str(value).lower() if isinstance(value, bool) else value}`)"
+    return f" (`{_as_yaml(value)}`)"
+
+
+def _as_yaml(value: object) -> str:
+    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 def commands_page() -> str:
@@ -153,10 +232,15 @@ def _command_rows(command: click.Command, path: list[str]) -> Iterator[str]:
 
 def worlds_page() -> str:
     parts = SimulatedFailures.model_json_schema()["properties"]
+    grouped = {name for names in WORLD_GROUPS.values() for name in names}
     rows = [
         f"| `{name}` | `{_example(part)}` | {' '.join(part['description'].split())} |\n"
         for name, part in parts.items()
+        if name not in grouped
     ]
+    for meaning, names in WORLD_GROUPS.items():
+        (example,) = {_example(parts[name]) for name in names}
+        rows.append(f"| {', '.join(f'`{name}`' for name in names)} | `{example}` | {meaning} |\n")
     return HEAD + WORLDS + "".join(rows)
 
 

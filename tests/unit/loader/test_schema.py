@@ -60,4 +60,5 @@ def test_every_key_in_the_inventory_json_schema_has_a_description() -> None:
 def test_inventory_reference_page_states_the_size_limit_and_describes_inherited_keys() -> None:
     page = inventory_page()
     assert "at most 256 KiB" in page
-    assert page.count("| `user` (`root`) | text | The user to log in as. |") == 2
+    assert "| `user` (`root`) | The user to log in as. |" in page
+    assert "These keys are the same as in `ssh`: `user`, " in page
