@@ -24,6 +24,7 @@ from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import Record
 from blackstart.plugin import scenarios, targets
 from tests.support.docs.public_api import HELPERS, exported_names
+from tests.support.docs.self_explanatory import FACTS_BY_RECORD, HELPER_NAMES, TYPE_NAMES
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/how-to/write.md"
@@ -44,6 +45,8 @@ PUBLIC = exported_names("blackstart")
 INTERNAL = {"begun", "blocks", "observer"}
 """Attributes of a drill that are for the runner of its test."""
 ROOTS = (SiteFacts, HostBootFacts, HypervisorAndBmcFacts)
+RETURNS_FIX = re.compile(r"Return (?:the |a )?(?:fix|advice|commands?|instructions|how to)\b")
+"""The start of the docstring of a helper that returns a fix."""
 Row = tuple[str, ...]
 
 
@@ -73,13 +76,14 @@ def sections() -> Mapping[str, str]:
         "breaks": _listed(FindingImpact),
         "fixtures of scenarios": _fixtures(drills=True),
         "fixtures of checks": _fixtures(drills=False),
+        "targets of checks": _target_fixtures(),
         "drill": _drill(),
         "plan": _attributes(FaultPlan, "`plan.`"),
         "evidence": _attributes(DrillEvidence, "`evidence.`"),
-        "invariants": _table(("invariant", "what must hold"), _of_api("invariants")),
+        "invariants": _table(("invariant", "requires that"), _invariants()),
         "faults": _table(("fault", "consent", "effect"), _faults()),
         "others": _table(("name", "meaning"), _others()),
-        "checking": _helpers("blackstart.checking"),
+        "checking": _table(("name", "purpose"), _helper_rows("blackstart.checking").values()),
         "helpers": "\n\n".join(_helper_sections()),
         "facts": "\n\n".join(_facts()),
     }
@@ -110,6 +114,11 @@ def _listed(names: Iterable[str]) -> str:
 def _table(heads: Row, rows: Iterable[Row]) -> str:
     lines = [f"| {' | '.join(row)} |" for row in rows]
     return "\n".join([f"| {' | '.join(heads)} |", "|" + "---|" * len(heads), *lines])
+
+
+def _paragraph(label: str, names: Iterable[str]) -> str:
+    """Return a list of names, on a line each so that `grep` and diffs show them singly."""
+    return f"{label}:\n" + ",\n".join(names).replace("\\|", "|") + "."
 
 
 def _said(of: object) -> str:
@@ -155,7 +164,13 @@ def _documented(kind: type) -> Iterator[tuple[str, str, str]]:
             text = after.value if isinstance(after, ast.Expr) else None
             said = str(text.value) if isinstance(text, ast.Constant) else ""
             if not item.target.id.startswith("_"):
-                yield item.target.id, _plain(ast.unparse(item.annotation)), _plain(said)
+                yield item.target.id, _type_name(item.annotation), _plain(said)
+
+
+def _type_name(annotation: ast.expr) -> str:
+    """Return a type without pydantic's wrappers, and with `X[]` for `tuple[X, ...]`."""
+    text = re.sub(r"Annotated\[SerializeAsAny\[(\w+)\], [^]]*\]", r"\1", ast.unparse(annotation))
+    return _plain(re.sub(r"tuple\[(\w+), \.\.\.\]", r"\1[]", text))
 
 
 def _attributes(kind: type, name: str) -> str:
@@ -167,8 +182,7 @@ def _attributes(kind: type, name: str) -> str:
 
 
 def _fixtures(*, drills: bool) -> str:
-    rows = dict(_declared_fixtures())
-    rows |= {name: f"The check runs once for each {it[1]}." for name, it in targets.CHECKED.items()}
+    rows = {name: _as_value(summary) for name, summary in _declared_fixtures()}
     rows[scenarios.FIXTURE] = _said(scenarios.parametrize_batches)
     rows[scenarios.OWN] = _said(scenarios.parametrize_restores)
     ours = {"drill", "boot_prediction", scenarios.FIXTURE, scenarios.OWN, *targets.FIXTURES}
@@ -176,6 +190,16 @@ def _fixtures(*, drills: bool) -> str:
     public = (name for name in rows if not name.startswith("_"))
     wanted = (name for name in public if (name in ours) is drills or name == "inventory")
     return _table(("fixture", "value"), ((f"`{name}`", rows[name]) for name in wanted))
+
+
+def _as_value(summary: str) -> str:
+    """Turn "Return the value" into "The value"."""
+    return re.sub(r"^Return (\w)", lambda match: match[1].upper(), summary)
+
+
+def _target_fixtures() -> str:
+    rows = ((f"`{name}`", target[1]) for name, target in targets.CHECKED.items())
+    return _table(("fixture", "the check runs once for each"), rows)
 
 
 def _declared_fixtures() -> Iterator[tuple[str, str]]:
@@ -207,6 +231,14 @@ def _of_api(group: str) -> Iterator[Row]:
         ours = isinstance(made, FunctionType) and f".{group}." in made.__module__
         if ours and made is not api.has_booted:
             yield _signed(made, name), _said(made)
+
+
+def _invariants() -> Iterator[Row]:
+    for call, summary in _of_api("invariants"):
+        if summary.startswith("Require that "):
+            yield call, summary.removeprefix("Require that ")
+        else:
+            yield call, f"{summary.removeprefix('Return ').removesuffix('.')} holds."
 
 
 def _faults() -> Iterator[Row]:
@@ -241,17 +273,18 @@ def _others() -> Iterator[Row]:
             yield shown, _said(value)
 
 
-def _helpers(path: str) -> str:
-    """Return the table of a public module's names."""
-    module, rows = import_module(path), []
+def _helper_rows(path: str) -> dict[str, Row]:
+    """Return the row of each name of a public module."""
+    module = import_module(path)
+    rows: dict[str, Row] = {}
     for name in exported_names(path):
         value = getattr(module, name)
         if isinstance(value, FunctionType):
-            rows.append((_signed(value, name), _said(value)))
+            rows[name] = (_signed(value, name), _said(value))
         else:
             is_class = isinstance(value, type)
-            rows.append((f"`{name}`", _said(value) if is_class else _constant(module, name)))
-    return _table((f"`from {path} import ...`", "purpose"), rows)
+            rows[name] = (f"`{name}`", _said(value) if is_class else _constant(module, name))
+    return rows
 
 
 def _constant(module: ModuleType, name: str) -> str:
@@ -267,8 +300,19 @@ def _constant(module: ModuleType, name: str) -> str:
 
 
 def _helper_sections() -> Iterator[str]:
+    """Yield each module's table, and the lists of its names that need no description."""
+    evident_names = {*HELPER_NAMES, *TYPE_NAMES}
     for path in (*HELPERS, "blackstart.facts"):
-        yield f"## `{path}`\n\n{_said(import_module(path))}\n\n{_helpers(path)}"
+        rows = _helper_rows(path)
+        evident = [rows.pop(name) for name in list(rows) if name in evident_names]
+        fixes = [call for call, summary in evident if RETURNS_FIX.match(summary)]
+        others = [call for call, _ in evident if call not in fixes]
+        yield f"## `{path}`\n\n{_said(import_module(path))}"
+        yield _table(("name", "purpose"), rows.values())
+        if fixes:
+            yield _paragraph("Fixes", fixes)
+        if others:
+            yield _paragraph("Other names", others)
 
 
 # -- facts --------------------------------------------------------------------------------
@@ -285,7 +329,8 @@ def _facts() -> Iterator[str]:
         if names[kind.__name__] > 1:
             title += f" (in `{kind.__module__}`)"
         if all(text for _, _, text in rows):
-            yield f"### {title}\n\n{_said(kind)}\n\n{_attributes(kind, 'fact')}"
+            yield f"### {title}\n\n{_said(kind)}"
+            yield from _record_facts(kind)
         else:
             fields = (
                 f"{name}: {shown}" if {"Observed", *names} & {*re.findall(r"\w+", shown)} else name
@@ -294,6 +339,16 @@ def _facts() -> Iterator[str]:
             others.append((title, _listed(fields)))
     yield "### Smaller records\n\n`help(type(value))` explains a record and its fields."
     yield _table(("record", "fields"), sorted(others))
+
+
+def _record_facts(kind: type) -> Iterator[str]:
+    """Yield a table of the facts that need a description, and a list of the others."""
+    rows = {name: (f"`{name}: {shown}`", text) for name, shown, text in _documented(kind)}
+    evident = [rows.pop(name)[0] for name in FACTS_BY_RECORD.get(kind.__name__, "").split()]
+    if rows:
+        yield _table(("fact", "meaning"), rows.values())
+    if evident:
+        yield _paragraph("Other facts" if rows else "Facts", evident)
 
 
 def _records() -> list[type[BaseModel]]:

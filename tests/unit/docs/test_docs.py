@@ -21,7 +21,9 @@ from tests.support.docs.authoring import (
     write_page,
 )
 from tests.support.docs.pages import PAGES
+from tests.support.docs.public_api import MODULES, exported_names
 from tests.support.docs.reference import commands_page, inventory_page, worlds_page
+from tests.support.docs.self_explanatory import HELPER_NAMES, TYPE_NAMES
 from tests.support.paths import ROOT
 
 
@@ -71,6 +73,11 @@ def test_the_api_reference_has_no_private_empty_or_repeated_entries() -> None:
     assert re.findall(r"(?m)^\| `_.*|^.*\|  \|$", page) == []
     records = re.findall(r"(?m)^\| (.*?) \|", page.partition("### Smaller records")[2])
     assert len(records) == len(set(records)) > 1
+
+
+def test_every_name_that_is_listed_without_a_description_is_public() -> None:
+    public = {name for module in MODULES for name in exported_names(module)}
+    assert {*HELPER_NAMES, *TYPE_NAMES} <= public
 
 
 @pytest.mark.extended(keep=10)
