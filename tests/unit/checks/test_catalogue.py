@@ -20,8 +20,8 @@ HEAD = """\
 
     python -m pydoc blackstart.checks.test_fstab   # sources, reasons and limits of these checks
 
-Each heading is a file of `checks/`. [How `verify` decides](../explanation/checks.md) says
-which findings block an operation.
+Each heading is a file of `checks/`. Critical checks are **bold**, and the others are warnings.
+[How `verify` decides](../explanation/checks.md) says which findings block an operation.
 """
 
 
@@ -55,12 +55,11 @@ def summary(docstring: str) -> str:
 def catalogue() -> str:
     lines = []
     for name, module in MODULES.items():
-        lines += ["", f"## `{name}`", "", "| check | severity | claim |", "|---|---|---|"]
+        lines += ["", f"## `{name}`", "", "| check | claim |", "|---|---|"]
         for check in checks_of(module):
             claim = summary(ast.get_docstring(check) or "")
-            lines.append(
-                f"| `{check.name.removeprefix('test_')}` | {severity_of(check)} | {claim} |"
-            )
+            emphasis = {"critical": "**", "warning": ""}[severity_of(check)]
+            lines.append(f"| {emphasis}`{check.name.removeprefix('test_')}`{emphasis} | {claim} |")
     return HEAD + "\n".join(lines) + "\n"
 
 
