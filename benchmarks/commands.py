@@ -41,7 +41,7 @@ mkdir -p "$unit.d"
 sed -n '1i [Service]\\nExecStart=
     s|^ExecStart=|&/usr/local/sbin/measure |p' "$unit" >"$unit.d/measure.conf"
 systemctl daemon-reload
-systemctl start --wait "$1" || status=$(systemctl show --value -p ExecMainStatus "$1")
+systemctl start "$1" || status=$(systemctl show --value -p ExecMainStatus "$1")
 rm -r "$unit.d"
 systemctl daemon-reload
 exit "${status:-0}"
@@ -129,7 +129,9 @@ class Session:
             booted.result()
 
     def _record(self, title: str) -> None:
-        self.usage[title] = json.loads((self.desk.host.disk / "var/usage.json").read_text())
+        file = self.desk.host.disk / "var/usage.json"
+        self.usage[title] = json.loads(file.read_text())
+        file.unlink()
         print(title, self.usage[title], flush=True)
 
 
