@@ -26,6 +26,7 @@ from blackstart.reports.drill.previous_times import past_drills
 from blackstart.reports.drill.scoring import score_so_far
 from blackstart.runtime.permissions import write_private
 lazy from blackstart.observe.collect.snapshots import HOSTS, READINESS, require_snapshots
+lazy from blackstart.plugin.gate import planned_snapshots
 
 PAST_BOOTS = "past-boots.json"
 """The file in a drill's directory that stores the past boots used for its forecast."""
@@ -48,13 +49,15 @@ class DrillForecaster:
     """
 
     site: SiteDrivers
+    find_snapshots: Callable[[], Mapping[str, Any] | None] = lambda: None
+    """Returns the snapshots that a plan has taken already, if there are any."""
     _looks: Mapping[str, Any] | None = None
 
     @classmethod
     def for_site(cls, config: pytest.Config, site: SiteDrivers) -> DrillForecaster:
         """Return the forecaster for this run and site; tests may use different sites."""
         if _OF_THE_RUN not in config.stash or config.stash[_OF_THE_RUN].site is not site:
-            config.stash[_OF_THE_RUN] = cls(site)
+            config.stash[_OF_THE_RUN] = cls(site, lambda: planned_snapshots(config))
         return config.stash[_OF_THE_RUN]
 
     def begin(
@@ -101,7 +104,9 @@ class DrillForecaster:
         """Read all inputs of the boot graph, once for all plans; ``None`` if that fails."""
         if self._looks is None:
             try:
-                self._looks = require_snapshots(self.site, (HOSTS, READINESS))
+                self._looks = self.find_snapshots() or require_snapshots(
+                    self.site, (HOSTS, READINESS)
+                )
             except Unproven:
                 self._looks = {}
         if not self._looks:

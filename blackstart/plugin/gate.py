@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 
@@ -37,10 +37,10 @@ from blackstart.verify.verification.gate import SERVICE_CHECKS, decide_for_plan,
 
 
 class CheckedHosts(NamedTuple):
-    """The results of the checks, and the inventory and boot facts that they were given."""
+    """The results of the checks, and the inventory and snapshots that they were given."""
 
     inventory: Inventory
-    boot_facts: Mapping[str, HostBootFacts]
+    snapshots: Mapping[str, Any]
     findings: Sequence[Finding]
 
 
@@ -64,6 +64,12 @@ def with_gate(config: pytest.Config, site: SiteDrivers, options: DrillOptions) -
     )
     asks = config.getoption("confirm_blockers") and not (never_asks or options.unattended)
     return replace(options, gate=gate, confirm=partial(confirm, config) if asks else None)
+
+
+def planned_snapshots(config: pytest.Config) -> Mapping[str, Any] | None:
+    """Return the snapshots of the whole site, if the gate of a ``--plan`` has taken them."""
+    checked = config.stash.get(_PLAN_CACHE, {}).get(None)
+    return checked.snapshots if checked else None
 
 
 @dataclass
@@ -126,7 +132,8 @@ class DrillGate:
                 if host
                 else self._check_site(read_baselines)
             )
-        inventory, boot_facts, findings = cache[host]
+        inventory, snapshots, findings = cache[host]
+        boot_facts: Mapping[str, HostBootFacts] = snapshots[HOSTS]
         for name in boot_facts.keys() & {plan.target, *impact(plan, inventory).hosts}:
             if inventory.ssh_of(name) and not any(fact.known for _, fact in boot_facts[name]):
                 raise Unproven(f"{name} could not be read ({boot_facts[name].units.error})")
@@ -141,7 +148,7 @@ class DrillGate:
             "host_states": read_baselines(),
         }
         findings = run_critical_checks(values, SERVICE_CHECKS, host)
-        return CheckedHosts(inventory, boot_facts, [*findings])
+        return CheckedHosts(inventory, {HOSTS: boot_facts}, [*findings])
 
     def _check_site(self, read_baselines: BaselineReader) -> CheckedHosts:
         assert self.site.connect_for_checks is not None
@@ -161,7 +168,7 @@ class DrillGate:
             "clusters": merge(inventory, views, known, snapshots[FACTS]),
         }
         findings = [*run_critical_checks(values), *custom_findings]
-        return CheckedHosts(inventory, snapshots[HOSTS], findings)
+        return CheckedHosts(inventory, snapshots, findings)
 
 
 def _run_custom_checks(inventory: Inventory, drills: Path | None) -> list[Finding]:

@@ -265,3 +265,12 @@ def test_history_command_warns_of_frequent_forecast_misses_but_still_passes(
 def test_history_omits_the_forecast_section_without_forecasts(made: Path, tmp_path: Path) -> None:
     text, plain = history_of(made, tmp_path, "1")
     assert ("forecast" in text, "forecasts" in plain) == (False, False)
+
+
+def test_forecast_of_a_plan_reuses_the_snapshots_of_the_gate(tmp_path, monkeypatch):
+    monkeypatch.setattr("blackstart.plugin.drill_forecast.require_snapshots", defect)
+    harness = harness_at(tmp_path)
+    terms = replace(harness.drill().options, directory=tmp_path, plan_only=True)
+    site = replace(harness.site, clock=SystemClock())
+    forecaster = DrillForecaster(site, lambda: {"hosts": {}})
+    assert forecaster.begin(terms, REBOOT, harness.site.facts())().forecast is not None

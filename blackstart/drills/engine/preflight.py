@@ -71,6 +71,7 @@ lazy from blackstart.drills.safety.chain import next_chain_link
 lazy from blackstart.drills.safety.init_system import require_systemd
 lazy from blackstart.drills.safety.shared_kernel import refuse_on_shared_kernel
 lazy from blackstart.drivers.operating_system import require_linux
+lazy from blackstart.observe.hoststate.reading.dependency_survey import reuse_for_survey
 lazy from blackstart.runtime.lazy_imports import resolve_lazy_imports
 
 _NEEDED_DURING_A_FAULT = ("blackstart.drills.", "blackstart.model.", "blackstart.observe.")
@@ -268,6 +269,8 @@ class DrillPreflight(DrillComponent):
                 for plan in drill.plans:
                     self._show_plan(plan, facts)
                 gate = self._run_gate()
+                if drill.options.plan_only:
+                    self._show_clients()
                 drill.before = with_undeclared_guests_before(
                     site.inventory, self._retry_if_silent(facts()), drill.plans
                 )
@@ -470,10 +473,6 @@ class DrillPreflight(DrillComponent):
         self.log.note(
             ProgressMessage(f"blast radius: {radius}", ProgressMessageKind.BLAST_RADIUS, **data)
         )
-        if self.drill.options.plan_only:
-            readers = describe_share_readers(self.site, self.drill.options, plan)
-            for text in (*describe_clients(self.site, plan), *readers):
-                self.log.notice(text)
         self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
         for line in plan.predictions:
             self.log.note(line)
@@ -486,6 +485,14 @@ class DrillPreflight(DrillComponent):
             )
         for command in plan.manual_undo_commands:
             self.log.note(f"rescue: {command}")
+
+    def _show_clients(self) -> None:
+        """Display the services that use what the plans take down, from the gate's reads if any."""
+        reuse_for_survey(self.site, self.drill.hosts.baselines)
+        for plan in self.drill.plans:
+            readers = describe_share_readers(self.site, self.drill.options, plan)
+            for text in (*describe_clients(self.site, plan), *readers):
+                self.log.notice(text)
 
     def wait_for_steady_baseline(self, probes: ProbeRunnerProtocol) -> None:
         """Wait until all probes succeed steadily, or raise ``Refusal``."""

@@ -42,6 +42,16 @@ def survey_states(site: SiteDrivers) -> tuple[dict[str, HostState], dict[str, st
     return states, errors
 
 
+def reuse_for_survey(site: SiteDrivers, baselines: Mapping[str, HostState]) -> None:
+    """Spare a later survey its reads, if a drill's baselines have all that it would find.
+
+    They do not if a declared guest has no login: a survey reads it as a part of its hypervisor.
+    """
+    hosts = {*(site.state_readers or ())}
+    if hosts <= baselines.keys() and not site.guest_readers:
+        site.surveyed_states.update({host: baselines[host] for host in hosts})
+
+
 def survey_orderings(
     site: SiteDrivers, states: Mapping[str, HostState]
 ) -> dict[str, SystemdUnitOrdering]:

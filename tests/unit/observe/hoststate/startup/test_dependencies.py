@@ -8,6 +8,7 @@ from blackstart.drills.engine.clients import describe_clients
 from blackstart.errors import Unreachable
 from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.model import MountedFilesystemState
+from blackstart.observe.hoststate.reading.dependency_survey import reuse_for_survey
 from blackstart.observe.hoststate.startup.clients import clients_of
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of
 from blackstart.observe.hoststate.startup.ordering import parse_ordering
@@ -87,6 +88,17 @@ def test_drill_plan_lists_affected_client_services_and_unreadable_hosts():
         "also affected: app on pve2 uses redis",
         "could not read which services on nas1 use pve1",
     ]
+
+
+@pytest.mark.parametrize(
+    ("hosts", "guests", "is_reused"),
+    [(["pve1"], [], True), (["pve1", "pve2"], [], False), (["pve1"], ["app"], False)],
+)
+def test_survey_reuses_baselines_only_if_they_are_complete(hosts, guests, is_reused):
+    site = SimpleNamespace(state_readers=hosts, guest_readers=guests, surveyed_states={})
+    baselines = {"pve1": server()}
+    reuse_for_survey(site, baselines)
+    assert site.surveyed_states == (baselines if is_reused else {})
 
 
 @pytest.mark.parametrize("down", [(), ("pve1", "pve2")])
