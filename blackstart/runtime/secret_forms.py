@@ -280,7 +280,7 @@ def _setting_rules() -> Iterator[_Rule]:
     value = _value(r"\s,;&")
     yield _Rule(_NAME_HINT, rf"(?P<name>{_NAME}){_SUFFIX}{separator}{value}", _is_setting)
     yield _Rule("pass", r"(?P<name>pass(?:word|phrase))=" + _token(r"[,;&]+\w+"))
-    yield _Rule(_NAME_HINT, rf"<\w{{0,40}}?{_NAME}>" + _token(r"[^<>\n]+") + "</")
+    yield _Rule(_NAME_HINT, rf"<\w{{0,40}}?{_NAME}>" + _token(r"[^<>\n\0]+") + "</")
     yield _Rule("pass|identified", rf"{_START}(?:password|passphrase|identified by) {_QUOTED}")
     # {"name": "DB_PASSWORD", "value": "VALUE"}, or the same in YAML
     label = rf"(?:name|key)(?:{_QUOTE})?[:=] *(?:{_QUOTE})?[\w.-]{{0,80}}?(?:{_NAME}|{_HEADER})"
@@ -322,9 +322,16 @@ def replace_secret_forms(text: str) -> str:
     # A line continues on the next after a comma or a colon, and before the value of a YAML entry.
     lines = re.split(r"(?<![,:])\n(?![ \tE]*value:)", text) if "\n" in text else [text]
     return "\n".join(
-        _replace_cached(line) if len(line) <= _LONGEST_CACHED else _replace_in_line(line)
+        _replace_cached(line) if len(line) <= _LONGEST_CACHED else _replace_around_images(line)
         for line in lines
     )
+
+
+def _replace_around_images(line: str) -> str:
+    """Skip the images in a line of HTML, whose random letters would make most rules run."""
+    parts = re.split(r'( src="data:image/[\w+]+;base64,[A-Za-z0-9+/]+=*")', line)
+    parts[::2] = map(_replace_in_line, parts[::2])
+    return "".join(parts)
 
 
 def _replace_in_line(line: str) -> str:

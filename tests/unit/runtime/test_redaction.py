@@ -252,3 +252,9 @@ def test_no_file_of_a_drill_shows_one(
     assert {"journal.jsonl", "facts-before.json", "facts-after.json", "nas1.txt"} <= names
     for path in files:
         assert secret not in path.read_text(), path
+
+
+def test_secrets_around_an_embedded_image_are_masked_and_the_image_stays():
+    image = f'<img src="data:image/png;base64,{"A" * 3000}+eyJ/password=" alt="timeline">'
+    masked = mask(f"<p>token=a1B2c3D4</p>{image}<p>password=hunter2</p>")
+    assert masked == f"<p>token=<secret></p>{image}<p>password=<secret></p>"
