@@ -47,8 +47,11 @@ this user may not read it. Both print a line that marks the section as failed.
 """
 _DENIED = re.compile(r"(\S*sh|cat|cut|grep|sed|stat): .*: Permission denied")
 """Matches a permission error after which a script continues as if the file were empty."""
-_TIMEOUT = re.compile(rf"\b(timeout -k {KILL_AFTER_S}) (\d+) ")
-"""Matches the form of timeout(1) that scripts must use, so that slow hosts get more time."""
+_TIMEOUT = re.compile(rf"(timeout(?<!\wtimeout) -k {KILL_AFTER_S}) (\d+) ")
+"""Matches the form of timeout(1) that scripts must use, so that slow hosts get more time.
+
+It begins with a literal, which is found much faster than a word boundary.
+"""
 _PART = re.compile(r"^#: (\w+)\n", re.MULTILINE)
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
 _PLACEHOLDER = re.compile(r"@([A-Z][A-Z_]*)@")

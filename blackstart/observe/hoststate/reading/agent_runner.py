@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
+from threading import Lock
 from typing import Any
 
 from blackstart.drivers.base import CommandResult, CommandRunner
@@ -74,6 +75,10 @@ def agent_modules(package: str = _PACKAGE) -> dict[str, str]:
     return sources
 
 
+_PACKING = Lock()
+"""Keeps the threads that read a site from all filling the cache of ``_sources`` at once."""
+
+
 @cache
 def _sources(package: str = _PACKAGE) -> str:
     sources = [*agent_modules(package).items()]
@@ -92,7 +97,9 @@ class RemoteAgentRunner:
     ) -> dict[str, Any] | StateReadError:
         """Return the program's report, or why there is none."""
         bytecode, self._bytecode = self._bytecode, ""
-        stdin = f"{bytecode or _sources(self.package)}\n{json.dumps(request)}\n"
+        with _PACKING:
+            program = bytecode or _sources(self.package)
+        stdin = f"{program}\n{json.dumps(request)}\n"
         try:
             result = runner.run(host, COMMAND, stdin=stdin, timeout_s=TIMEOUT_S)
         except DriverError as error:
