@@ -92,7 +92,7 @@ def _simplify_for_editors(schema: Any) -> None:
             del schema["title"]
         if schema.get("pattern") == PATTERN and "default" in schema:
             seconds = schema["default"]
-            size = next(size for size in _UNITS if seconds % size == 0)
+            size = next(size for size in _UNITS if seconds % size == 0) if seconds else 1
             schema["default"] = f"{seconds / size:g}{_UNITS[size]}"
         for item in schema.values():
             _simplify_for_editors(item)
