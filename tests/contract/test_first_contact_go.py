@@ -60,20 +60,23 @@ class Owner:
         yaml, file = YAML(), self.home / "home.yaml"
         document = yaml.load(file.read_text())
         for entry in ENTRY.findall(self.said):
-            filled = entry.replace("DATE", "2099-12-31").replace("WHAT", "its firmware")
-            filled = filled.replace("HOST", "nas1").replace("/DIRECTORY", "/srv/copies")
+            filled = entry.replace("HOST", "nas1").replace("/DIRECTORY", "/srv/copies")
             self._puts(document, yaml.load(filled))
         with file.open("w") as stream:
             yaml.dump(document, stream)
+
+    def confirms_that_power_returns(self) -> None:
+        (command,) = re.findall(r"blackstart (inventory power-returns .*)", self.said)
+        filled = command.replace("DATE", "2099-12-31").replace("WHAT", "firmware")
+        for node in ("pve1", "nas1"):
+            done = blackstart(self.home, *shlex.split(filled.replace("NODE", node)), token="")
+            assert done.returncode == 0, done.stderr
 
     def _puts(self, document: dict[str, Any], entry: Mapping[str, Any]) -> None:
         if "ssh" in entry:  # our hosts have ports of their own
             document["ssh"] = self.machine.access
             nas = {"address": LOOPBACK["nas1"], "role": "nas", "ssh": self.nas.access}
             document["nodes"].setdefault("nas1", {}).update(nas)
-        elif "power_returns" in entry:
-            for name in ("pve1", "nas1"):
-                document["nodes"].setdefault(name, {}).update(entry)
         else:
             document.update(entry)
 
@@ -118,6 +121,7 @@ def test_what_is_printed_leads_from_nothing_to_go(owner: Owner, pve_secrets: Pat
     assert owner.said.startswith("UNPROVEN")
     assert "pve1 is not inspected" in owner.said
     owner.declares()
+    owner.confirms_that_power_returns()
     assert owner.goes_on() == 0  # explain
     assert owner.goes_on() == 1  # verify: what is wrong
     assert "there is no backup of /etc/pve, so" in owner.said

@@ -204,7 +204,7 @@ def test_notifications_and_reports_match_the_results_of_ten_scheduled_and_manual
     assert [run.schedule for run in manifest.missed] == ["weekly"]
     text = files[PAGE].decode()
     assert titles[-1].replace(DRILL, f"{DRILL[:11]}<wbr>{DRILL[11:]}") in text
-    assert "revert the fault: blackstart recover" in text
+    assert re.search(r"Revert the fault.*blackstart recover", text)
     assert "not measured: the drill did not finish" in text
     assert re.search(r">box</td><td[^>]*>nas:backup/102</td><td[^>]*>1.0 days</td>", text)
     assert home.receiver.url("json").encode() not in b"".join(files.values())

@@ -45,7 +45,7 @@ def test_report_is_rendered_from_drill_journals_without_allure_results(tmp_path:
     stats = json.loads((index.parent / "summary.json").read_text())
     assert stats["name"] == "blackstart"
     assert stats["status"] == "failed", "the crash does not disprove the failure before it"
-    assert len([*(tmp_path / "html/drills").glob("*.html")]) == 3
+    assert len([*(tmp_path / "html/drills").glob("2*.html")]) == 3
     assert not (tmp_path / "results").exists(), "what was made up leaves nothing behind"
 
 
