@@ -72,7 +72,7 @@ def test_reboot_recovery(drill, node):
     with drill.fault(reboot(node)):
         drill.recovers(*default_invariants(drill.inventory))
 """
-PYTEST = "python3 -m pytest"
+NEED_REBOOT = "touch /run/reboot-required"
 REBOOT = "-k 'test_node_reboot[home]'"
 PYTEST_REBOOT = "test_reboot.py --inventory home.yaml -k 'test_reboot_recovery[home]'"
 ANY_VERDICT = (0, 1, 3)
@@ -83,7 +83,7 @@ ANY_VERDICT = (0, 1, 3)
 class Size:
     """The size of a site. The server, which is a node too, runs all containers."""
 
-    nodes: int = 3
+    nodes: int = 2
     containers: int = 4
     drills: int = 40
 
@@ -154,23 +154,25 @@ def time_setup(session: Session, site: str, nodes: list[str], drills: int) -> No
     shutil.rmtree(directory / "reports")
     store_copies(drill, directory / "reports/drills", drills)
     session.time("`report`, the first", "blackstart report")
+    session.run("blackstart history", ANY_VERDICT)  # records the copies, as each drill would have
 
 
 def time_drills(session: Session, site: str) -> None:
     """Plan and run the server's reboot through each interface."""
     session.time("`drill --plan`", f"blackstart drill --plan {REBOOT}")
-    session.time("`pytest --plan`", f"{PYTEST} --plan {PYTEST_REBOOT}")
+    session.time("`pytest --plan`", f"pytest --plan {PYTEST_REBOOT}")
     add = 'blackstart schedule add weekly --inventory home.yaml --on "$(date +"%a %H:%M")"'
     session.time("`schedule add`", f"{add} -- --if-reboot-pending {REBOOT}")
     session.time_service("timer: no reboot is pending", "blackstart-weekly")
     session.server.reboot(uptime_s=int(MIN_UPTIME_S))
-    session.server.console("touch /run/reboot-required").check()
+    session.server.console(NEED_REBOOT).check()
     with session.firmware():
         session.time_service("timer: a reboot drill", "blackstart-weekly")
+    session.server.console(NEED_REBOOT).check()
     with session.firmware():
         session.time("`schedule run`: a reboot drill", "blackstart schedule run weekly")
     with session.firmware():
-        session.time("`pytest --arm`: a reboot drill", f"{PYTEST} --arm {site} {PYTEST_REBOOT}")
+        session.time("`pytest --arm`: a reboot drill", f"pytest --arm {site} {PYTEST_REBOOT}")
     session.time("`drill --simulated`", f"blackstart drill --simulated {REBOOT}")
     session.time("`rehearse --plan`", "blackstart rehearse www --plan")
 
@@ -181,7 +183,7 @@ def time_checks(session: Session, site: str) -> None:
     session.time("`watch enable`", "blackstart watch enable", ANY_VERDICT)
     session.time_service("timer: the watch", f"blackstart-watch@{site}", ANY_VERDICT)
     session.time_service("timer: the watch's poll", f"blackstart-boots@{site}")
-    checks = f"{PYTEST} ~/blackstart/checks --inventory home.yaml"
+    checks = "pytest ~/blackstart/checks --inventory home.yaml"
     session.time("`pytest checks`", checks, ANY_VERDICT)
     session.time("`verify HOST --before`", "blackstart verify root@home --before reboot")
     session.server.reboot()

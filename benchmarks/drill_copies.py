@@ -27,7 +27,7 @@ def store_copies(drill: Path, drills: Path, count: int) -> None:
         shutil.copytree(drill, copy, ignore=shutil.ignore_patterns(journal.FILE_NAME))
         scenario, file = f"{name}[{target}", begin.data["test"].partition("::")[0]
         identity = {"scenario": scenario, "test": f"{file}::{scenario}", "chain": link.document()}
-        identity["run_id"] = copy.name
+        identity |= {"run_id": copy.name, "test_id": begin.data["test_id"].replace(function, name)}
         with patch("os.fsync"):
             writer = journal.DrillJournal(copy, clock)
             for entry in (begin, *entries):

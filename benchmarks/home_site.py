@@ -2,6 +2,8 @@
 
 import shlex
 import shutil
+import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -12,6 +14,7 @@ from tests.support.machines.drill_host import SETUP, SSH, UNITS_ON_DISK, WEBSITE
 from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.machines.running_site import run_ip
 from tests.support.machines.tutorial import HOME, TutorialSite, tutorial_site
+from tests.support.paths import ROOT
 from tests.support.servers.sshd import make_key
 
 _IMAGE = """
@@ -23,8 +26,8 @@ cp -r /srv/www /srv/image/
 tar -C /srv/image -c . | docker import - web:1
 """
 _INSTALL = (
-    "python3 -m venv ~/.blackstart && ~/.blackstart/bin/pip install -q '.[report]' "
-    "&& . ~/.blackstart/bin/activate"
+    "python3 -m venv ~/.venv && . ~/.venv/bin/activate "
+    "&& pip install -q --no-index --find-links ~/wheels 'blackstart[report]'"
 )
 
 
@@ -59,6 +62,9 @@ def controller(directory: Path, server: DebianHost) -> Iterator[TutorialSite]:
             echo {shlex.quote((server.home / "id_ed25519").read_text())} >id_ed25519
             echo {shlex.quote((server.home / "known_hosts").read_text())} >known_hosts""",
         )
+        wheels = desk.host.disk / HOME.lstrip("/") / "wheels"
+        pip = (sys.executable, "-m", "pip", "wheel", "-q", f"--wheel-dir={wheels}")
+        subprocess.run([*pip, f"{ROOT}[report]"], check=True, timeout=900)
         installed = desk.run(_INSTALL)
         assert installed.ok, installed.stdout
         yield desk
@@ -82,10 +88,11 @@ def further_nodes(
             install = ("[Install]", "WantedBy=all.target")
             node.unit("ssh.service", SSH.format(sshd=shutil.which("sshd")), *install)
             node.unit("website.service", WEBSITE.replace("127.0.0.9", address), *install)
-            nic = f"link add eth0 type veth peer {name} netns {server.client_network}"
+            port = f"{directory.name}{number}"
+            nic = f"link add eth0 type veth peer {port} netns {server.client_network}"
             links = ("link set lo up", "link set eth0 up")
             run_ip(node.own_network, nic, f"address add {address}/24 dev eth0", *links)
-            run_ip(server.client_network, f"link set {name} master lan0 up")
+            run_ip(server.client_network, f"link set {port} master lan0 up")
             shell(node, f"{SETUP}hostname {name}; echo {number + 1:032x} >/etc/machine-id")
             shell(
                 desk.host,
