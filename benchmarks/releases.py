@@ -54,8 +54,8 @@ def install(source: str, directory: Path) -> Path:
 
 def run(server: DebianHost, program: Path, directory: Path, arguments: str, cpus: str) -> float:
     """Run a command that must succeed on the server's network, and return its CPU time."""
-    state = f"BLACKSTART_STATE={directory}/state"
-    prefix = ("taskset", "-c", cpus, "env", f"--chdir={directory}", state)
+    state = (f"{name}={directory}/state" for name in ("BLACKSTART_STATE", "XDG_STATE_HOME"))
+    prefix = ("taskset", "-c", cpus, "env", f"--chdir={directory}", *state)
     timed = ("bash", "-c", 'TIMEFORMAT="%U %S"; time "$@"', "time")
     output = server.run_program(*prefix, *timed, str(program), *arguments.split()).check()
     return sum(map(float, output.splitlines()[-1].split()))
