@@ -21,11 +21,9 @@ from blackstart.checking.state_gaps import (
     with_declared_guests,
 )
 from blackstart.errors import Unproven
-from blackstart.linux import databases
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.agent.walk import SCRATCH
 from blackstart.observe.hoststate.kubernetes.model import (
     KubernetesState,
     Pod,
@@ -34,6 +32,8 @@ from blackstart.observe.hoststate.kubernetes.model import (
 )
 from blackstart.observe.hoststate.kubernetes.views import clusters_in, with_guests
 from blackstart.observe.hoststate.model import HostState, StateReadErrorKind, error_kind
+lazy from blackstart.linux import databases
+lazy from blackstart.observe.hoststate.agent.walk import SCRATCH
 
 LISTED_AFTER_S = 120
 """How long a node may take to list an image that it has pulled."""

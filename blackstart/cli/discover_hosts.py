@@ -42,7 +42,6 @@ from blackstart.errors import (
     Unreachable,
     UsageError,
 )
-from blackstart.loader.ansible import MOST_HOSTS, read_ansible
 from blackstart.loader.inventory import parse
 from blackstart.model.hosts.survey import Domains, HostDiscoveryFacts
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
@@ -50,7 +49,6 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import SshAccess, ssh_command
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed, unknown_fact
-from blackstart.observe.collect.dns_queries import PAUSE_S
 from blackstart.observe.collect.host.survey import survey_host
 from blackstart.observe.collect.host.timeouts import is_timeout
 from blackstart.observe.collect.local_machine import describe_local_machine
@@ -71,6 +69,8 @@ from blackstart.observe.discover.services import DNS_PORT, is_dns_name
 from blackstart.pace import longer_timeouts, paced
 lazy from blackstart.drivers.proxmox.pvesh import PveshClient
 lazy from blackstart.drivers.proxmox.survey import survey as survey_cluster
+lazy from blackstart.loader.ansible import MOST_HOSTS, read_ansible
+lazy from blackstart.observe.collect.dns_queries import PAUSE_S
 
 WORKERS = 64
 HOST_S = paced(40.0)

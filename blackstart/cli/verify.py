@@ -26,7 +26,6 @@ from blackstart.cli.site import (
     require_site,
 )
 from blackstart.cli.verify_hosts import read_named
-from blackstart.cli.verify_reboot import await_reboot, describe_pending_reboot, read_when_back
 from blackstart.cli.verify_twin import boot_twins, take_twin_options, twin_options
 from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import UsageError
@@ -64,6 +63,7 @@ from blackstart.verify.verification.request import VerifyRequest
 from blackstart.verify.verification.results import load_result
 from blackstart.verify.verification.run import run_verify, save_result
 from blackstart.verify.verification.status import OF_CHANGE, ONLY_OWN, result_file
+lazy from blackstart.cli.verify_reboot import await_reboot, describe_pending_reboot, read_when_back
 lazy from blackstart.reports.drill.terminal import label_style
 lazy from blackstart.reports.findings.allure import write_findings
 lazy from blackstart.verify.automation.publish import publish_results

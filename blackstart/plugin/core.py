@@ -625,8 +625,11 @@ def site(
         yield for_user_code(pytestconfig, connected)
 
 
+type _Drill = Drill  # pytest evaluates a fixture's annotations, which would import the engine
+
+
 @pytest.fixture
-def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> Drill:
+def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> _Drill:
     """Return the ``Drill`` with which a scenario injects its fault and states its invariants."""
     config = request.config
     results = config.stash[RESULTS]

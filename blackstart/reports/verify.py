@@ -41,11 +41,11 @@ from blackstart.model.values.text import count, join_first
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.colours import COLOURS
-from blackstart.reports.questions import row_lines, rows_of_boot
 from blackstart.reports.reboot_verdict import fit_verdict
 from blackstart.runtime.invocation import blackstart_command, program_command
 from blackstart.runtime.redaction import mask
 from blackstart.ui.terminal import LABEL_WIDTH, Line, count_rows, print_lines
+lazy from blackstart.reports.questions import row_lines, rows_of_boot
 
 
 @dataclass(frozen=True, slots=True)

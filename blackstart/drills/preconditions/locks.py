@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
-from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.drills.preconditions.running_work import CONSOLES
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.precondition_facts import RunningProxmoxTask
+lazy from blackstart.drills.preconditions.dependents import BlastRadius
 lazy from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 lazy from blackstart.model.repairs.guests import GuestCommands
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.model.snapshots.precondition_facts import (
     MIGRATIONS,
     JobInterruptionEffect,
@@ -10,6 +9,7 @@ from blackstart.model.snapshots.precondition_facts import (
     RunningProxmoxTask,
 )
 from blackstart.model.values.observed import Observed
+lazy from blackstart.drills.preconditions.dependents import BlastRadius
 lazy from blackstart.drills.preconditions.problem import (
     PreconditionProblem,
     PreconditionSeverity,

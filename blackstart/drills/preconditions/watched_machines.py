@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator, Mapping
 
-from blackstart.observe.probes.base import ProbeResult
 lazy from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
+lazy from blackstart.observe.probes.base import ProbeResult
 
 
 def probe_problems(results: Mapping[str, ProbeResult | Exception]) -> Iterator[PreconditionProblem]:

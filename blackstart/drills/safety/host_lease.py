@@ -15,7 +15,6 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
-from blackstart.model.faults.deadman import UNIT_PREFIX
 from blackstart.model.hypervisors.guest_access import consenting_containers
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory
@@ -23,6 +22,7 @@ from blackstart.model.values.printable import printable
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask
 lazy from blackstart.drills.safety.deadman import RUNTIME_UNITS, UNITS
+lazy from blackstart.model.faults.deadman import UNIT_PREFIX
 
 TIMEOUT_S = paced(15.0)
 SHORT_TIMEOUT_S = paced(3.0)

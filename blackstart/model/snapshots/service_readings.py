@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 
-from blackstart.model.network.dhcp_assignments import Assignments, fixed_addresses
 from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpFacts, DhcpHostEntry
 from blackstart.model.network.maas_facts import (
     DnsRecord,
@@ -25,6 +24,7 @@ from blackstart.model.snapshots.readings import (
     sorted_single_member,
     to_reading,
 )
+lazy from blackstart.model.network.dhcp_assignments import Assignments, fixed_addresses
 
 
 def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, ComparableFact]]:

@@ -13,9 +13,6 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.dhcpd.conf import DhcpServerConfig, read_configuration
-from blackstart.drivers.dhcpd.files import DhcpConfigFiles, File
-from blackstart.drivers.dhcpd.leases import DhcpLeaseFile, read_leases
 from blackstart.drivers.sections import (
     ScriptSection,
     ScriptSectionOutput,
@@ -30,6 +27,9 @@ from blackstart.model.network.dhcp_facts import DhcpFacts
 from blackstart.model.values.observed import Observed, unknown_fact, unknown_record
 from blackstart.observe.collect.host.subject import derive_fact
 from blackstart.pace import scaled_monotonic
+lazy from blackstart.drivers.dhcpd.conf import DhcpServerConfig, read_configuration
+lazy from blackstart.drivers.dhcpd.files import DhcpConfigFiles, File
+lazy from blackstart.drivers.dhcpd.leases import DhcpLeaseFile, read_leases
 
 # --- Fetching a DHCP server's configuration with every file that it includes
 

@@ -45,13 +45,6 @@ from blackstart.model.snapshots.facts import (
 from blackstart.model.snapshots.k3s_facts import K3sFacts
 from blackstart.observe.collect.compose import collect_compose_project
 from blackstart.observe.collect.dhcp import collect_isc_dhcpd
-from blackstart.observe.collect.dhcp_servers import collect_dhcp_servers
-from blackstart.observe.collect.dns_queries import (
-    PAUSE_S,
-    DnsServerResponses,
-    query_declared_names,
-    skipped_queries,
-)
 from blackstart.observe.collect.host.automounts import collect_after_automount
 from blackstart.observe.collect.host.state import (
     HostFactsWithVotes,
@@ -62,6 +55,13 @@ from blackstart.observe.collect.host.state import (
 from blackstart.observe.collect.host.subject import derive_fact
 from blackstart.observe.collect.k3s import collect_k3s, unreadable_k3s
 from blackstart.pace import paced
+lazy from blackstart.observe.collect.dhcp_servers import collect_dhcp_servers
+lazy from blackstart.observe.collect.dns_queries import (
+    PAUSE_S,
+    DnsServerResponses,
+    query_declared_names,
+    skipped_queries,
+)
 
 WORKERS = 32
 GRACE_S = paced(3.0)

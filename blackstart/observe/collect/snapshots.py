@@ -16,9 +16,9 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
 from blackstart.model.outages.subjects import host_batch_count
 from blackstart.model.results.cause import FindingRootCause
-from blackstart.observe.collect.maas_names import with_maas_names
 from blackstart.pace import paced, scaled_monotonic
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.observe.collect.maas_names import with_maas_names
 
 FACTS, HOSTS, READINESS = ALL = ("facts", "hosts", "readiness")
 GREET_S = paced(12.0)

@@ -18,7 +18,6 @@ from blackstart.model.network.maas_facts import MaasNode
 from blackstart.model.site.sections import Domain, format_fingerprint
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover import domains, guests, machines, power
-from blackstart.observe.discover import members as nodes
 from blackstart.observe.discover import services as served
 from blackstart.observe.discover.endpoints import PROXMOX_PORT, ApiEndpoint
 from blackstart.observe.discover.hosts import (
@@ -32,10 +31,11 @@ from blackstart.observe.discover.maas_services import (
     DiscoveredMaasDnsDhcp,
     render_dhcp_section,
 )
-from blackstart.observe.discover.members import ProxmoxApiSettings
 from blackstart.observe.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.observe.discover.unread_guests import render_unread_comments
 from blackstart.runtime.shipped import example_inventory_path
+lazy from blackstart.observe.discover import members as nodes
+lazy from blackstart.observe.discover.members import ProxmoxApiSettings
 
 # --- Comments about discovered things that have no entry in the inventory yet.
 

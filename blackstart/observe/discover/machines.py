@@ -10,8 +10,8 @@ from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.guests import has_entries
 from blackstart.observe.discover.hosts import NO_HOSTS, HostInventoryEntries, leased_address_comment
-from blackstart.observe.discover.members import DECIDE_BMC
 from blackstart.observe.discover.naming import dump_yaml, one_line, to_host_label
+lazy from blackstart.observe.discover.members import DECIDE_BMC
 
 VIRTUAL = frozenset({"virsh", "lxd", "proxmox", "vmware"})
 """MAAS power types of virtual machines."""

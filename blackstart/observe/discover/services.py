@@ -15,7 +15,6 @@ from pydantic import TypeAdapter, ValidationError
 from ruamel.yaml.comments import CommentedMap
 
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
-from blackstart.model.faults.undo import COMPOSE_PATH, SERVICE_NAME
 from blackstart.model.hosts.docker import DockerContainer
 from blackstart.model.hosts.service_units import MAAS_UNITS
 from blackstart.model.site.sections import Fqdn, Path
@@ -37,6 +36,7 @@ from blackstart.observe.discover.mounts import (
 )
 from blackstart.observe.discover.naming import dump_yaml, one_line, to_host_label
 from blackstart.observe.discover.servers import propose_consent
+lazy from blackstart.model.faults.undo import COMPOSE_PATH, SERVICE_NAME
 
 DNS_PORT, K3S_PORT = 53, 6443
 MOST_PORTS = 12

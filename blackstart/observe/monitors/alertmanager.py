@@ -14,7 +14,7 @@ from blackstart.observe.monitors.model import (
     MonitorClientProtocol,
     MonitorSnapshot,
 )
-from blackstart.observe.monitors.promql import seconds
+lazy from blackstart.observe.monitors.promql import seconds
 
 _COUNTERS = {
     "attempts": "alertmanager_notifications_total",

@@ -16,7 +16,6 @@ from statistics import median_low
 from typing import Any
 from urllib.parse import parse_qs, urlencode
 
-from blackstart.observe.monitors import promql
 from blackstart.observe.monitors.labels import (
     KUMA_TYPES_WITHOUT_HOST,
     LOOPBACK,
@@ -36,6 +35,7 @@ from blackstart.observe.monitors.model import (
     MonitorSnapshot,
 )
 from blackstart.runtime.redaction import without_secrets
+lazy from blackstart.observe.monitors import promql
 
 Json = dict[str, Any]
 MIN_HISTORY_S, MAX_HISTORY_S = 600, 3600

@@ -7,9 +7,9 @@ from blackstart.drivers.base import Clock
 from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.values.durations import format_time_left
 from blackstart.observe.monitors.baseline import MonitoringBaseline
-from blackstart.observe.monitors.compare import UNTIMED_WAIT_S, OutageTimes, compare
 from blackstart.observe.monitors.model import MonitorSnapshot
 from blackstart.observe.monitors.reader import MonitorReader
+lazy from blackstart.observe.monitors.compare import UNTIMED_WAIT_S, OutageTimes, compare
 
 FIRST_PAUSE_S, MAX_PAUSE_S = 1.0, 8.0
 REPORT_S = 30.0

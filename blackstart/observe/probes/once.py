@@ -3,8 +3,8 @@
 from collections.abc import Collection
 
 from blackstart.drivers.base import SiteDrivers
-from blackstart.observe.probes.base import ProbeResult
-from blackstart.observe.probes.runner import ProbeRunner
+lazy from blackstart.observe.probes.base import ProbeResult
+lazy from blackstart.observe.probes.runner import ProbeRunner
 
 
 def probe_once(site: SiteDrivers, subjects: Collection[str]) -> dict[str, ProbeResult | Exception]:

@@ -13,15 +13,15 @@ from blackstart.model.outages.power_history import (
 )
 from blackstart.model.values.observed import Observed
 from blackstart.model.values.text import join_with_and
-from blackstart.predict.power.rules import (
+lazy from blackstart.predict.power.rules import (
     MachineFailureReason,
     PowerSimulationParameters,
     PowerSimulationResult,
     UpsMonitorParameters,
     run,
 )
-from blackstart.predict.power.topology import PowerSetup, UpsMonitor
-from blackstart.predict.power.unknowns import PowerVariantGenerator
+lazy from blackstart.predict.power.topology import PowerSetup, UpsMonitor
+lazy from blackstart.predict.power.unknowns import PowerVariantGenerator
 
 CAUSES: Mapping[str, str] = {
     "no-ups": "{name} is not on a UPS",

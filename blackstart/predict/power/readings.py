@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from blackstart.model.values.observed import Observed
-from blackstart.predict.power.topology import Seconds
+lazy from blackstart.predict.power.topology import Seconds
 
 NO_VALUE = 65535
 """A 16-bit register with all bits set. Values from here up are not measurements."""

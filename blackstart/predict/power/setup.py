@@ -23,7 +23,8 @@ from blackstart.model.values.observed import Observed
 from blackstart.model.values.text import join_with_and
 from blackstart.model.values.versions import is_version_at_least
 from blackstart.predict.power.readings import UpsReadings, parse_ups_reading
-from blackstart.predict.power.topology import (
+from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.predict.power.topology import (
     OnBatteryTimer,
     PoweredMachine,
     PowerSetup,
@@ -31,7 +32,6 @@ from blackstart.predict.power.topology import (
     UpsMonitor,
     UpsUnit,
 )
-from blackstart.runtime.invocation import blackstart_command
 
 Hosts = Mapping[str, HostBootFacts]
 NUT_DEFAULTS_S = {

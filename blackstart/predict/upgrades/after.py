@@ -13,7 +13,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess_in_place
 from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
-from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
 from blackstart.observe.hoststate.diagnosing.update_causes import updates_behind, with_way_back
 from blackstart.observe.hoststate.model import StateReadErrorKind, error_kind
 from blackstart.predict.upgrades import comparison
@@ -27,6 +26,7 @@ from blackstart.predict.upgrades.run import (
 )
 from blackstart.predict.upgrades.store import STATES, PreUpgradeState, load_state, save_state
 from blackstart.runtime.directories import site_path
+lazy from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
 
 
 def compare_states(run: UpgradeVerifyRun, hosts: Mapping[str, HostUpgradeFacts]) -> None:

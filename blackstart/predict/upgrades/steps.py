@@ -5,7 +5,6 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.consent_hint import consent_command
-from blackstart.predict.upgrades.order import upgrade_order
 from blackstart.predict.upgrades.rollback import (
     HostUpgradeFacts,
     kernel_rollback,
@@ -16,6 +15,7 @@ from blackstart.predict.upgrades.run import (
     UpgradeVerifyRun,
 )
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.predict.upgrades.order import upgrade_order
 
 
 def report_upgrade_order(run: UpgradeVerifyRun, hosts: Mapping[str, HostUpgradeFacts]) -> None:

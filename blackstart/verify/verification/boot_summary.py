@@ -9,13 +9,13 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.ages import format_age
 from blackstart.observe.hoststate.changes import STOPPED, StateRegression, join_first_names
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.verify.verification.current_boot import CurrentBoot
 from blackstart.verify.verification.losses import local_time
 from blackstart.verify.verification.services import service_names
 from blackstart.verify.verification.stops import deliberate_stops
 from blackstart.verify.verification.stored_states import PreRebootBaseline
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 _SHORT = 100
 

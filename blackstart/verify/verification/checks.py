@@ -229,6 +229,13 @@ def _raise_without_findings(done: subprocess.CompletedProcess[str], file: Path) 
         raise Unproven(f"{INCOMPLETE}\n{mask(done.stdout + done.stderr)[-2000:].strip()}")
 
 
+_UNUSED_PLUGINS = (
+    *("allure_pytest", "anyio", "doctest", "faulthandler", "junitxml", "logging", "pastebin"),
+    *("subtests", "threadexception", "unittest", "unraisableexception", "warnings"),
+)
+"""The shipped checks need none of these, which take time to import or for every test."""
+
+
 def _pytest_settings(checks: Path, scratch: str) -> list[str]:
     # pytest's longer traceback styles take quadratic time in the number of findings.
     words = ["-q", "--no-header", "--tb=line", "--color=no", "--together"]
@@ -237,6 +244,10 @@ def _pytest_settings(checks: Path, scratch: str) -> list[str]:
     if own_checks(checks) is None:  # the user's settings are for other tests
         words += ["-o", "addopts=", "-o", "python_files=test_*.py", f"--confcutdir={checks}"]
         words.append("--assert=plain")  # the shipped checks have no assert statement
+        if not os.environ.keys() & {"PYTEST_ADDOPTS", "PYTEST_PLUGINS"}:
+            words += ["--capture=no", *(f"-pno:{plugin}" for plugin in _UNUSED_PLUGINS)]
+            # An ini file above the installation may require these plugins, or have their keys.
+            words += ["-o", "required_plugins=", "-o", "strict_config=false"]
     elif checks != CHECKS[0]:
         words.append(f"--rootdir={os.path.relpath(checks.absolute().parent)}")  # pytest expands $
     return words

@@ -24,7 +24,7 @@ from blackstart.observe.hoststate.kubernetes.views import (
 )
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.cluster_states import states_by_machine
-from blackstart.observe.hoststate.startup.clients import DependentService
+lazy from blackstart.observe.hoststate.startup.clients import DependentService
 
 _CHECKS = ("clusters_can_lose_the_host", "clusters_are_healthy")
 _NODE = "proxmox/members/{target}"

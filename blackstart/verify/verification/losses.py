@@ -18,11 +18,11 @@ from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
 )
-from blackstart.observe.hoststate.guests.stopped import FAILED_START
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.verify.verification.observation import came_back_finding
 from blackstart.verify.verification.stored_states import PreRebootBaseline
+lazy from blackstart.observe.hoststate.guests.stopped import FAILED_START
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 CONFIRM_AFTER = timedelta(minutes=30)
 """A service that gives up within this time after a boot is a loss of that boot."""

@@ -30,13 +30,6 @@ from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.text import join_with_and
 from blackstart.observe.hoststate.waiting.waiter import boot_budget_s
 from blackstart.observe.monitors.baseline import MonitoringBaseline, critical_alerts, take_baseline
-from blackstart.observe.monitors.compare import (
-    ATTRIBUTABLE_S,
-    HostRegression,
-    OutageTimes,
-    compare,
-    works_now,
-)
 from blackstart.observe.monitors.model import MonitorSnapshot
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.observe.monitors.waiting import wait_for_monitors
@@ -44,6 +37,13 @@ from blackstart.verify.verification.observation import HostObservationRequest, H
 from blackstart.verify.verification.reboots import STARTUP_S
 from blackstart.verify.verification.stops import excuse
 from blackstart.verify.verification.stored_states import MonitorBaseline, StoredHostRecord
+lazy from blackstart.observe.monitors.compare import (
+    ATTRIBUTABLE_S,
+    HostRegression,
+    OutageTimes,
+    compare,
+    works_now,
+)
 
 UNPLANNED_OUTAGE_S = 600.0
 _CLAIMS = {

@@ -18,8 +18,6 @@ from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
 from blackstart.observe.hoststate.reading.host_reader import READ_S, HostStateReader
 from blackstart.observe.hoststate.waiting.waiter import LoginLost, longest_wait_s
-from blackstart.observe.probes.base import ProbeResult
-from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.verify.verification.current_boot import read_boot
 from blackstart.verify.verification.lockouts import is_lockout_predicted, lockout_finding
@@ -34,6 +32,8 @@ from blackstart.verify.verification.observation import (
 from blackstart.verify.verification.reboots import HostObserver, startup_s
 from blackstart.verify.verification.rereading import read_items
 from blackstart.verify.verification.services import service_findings, services_to_ask
+lazy from blackstart.observe.probes.base import ProbeResult
+lazy from blackstart.observe.probes.runner import ProbeRunner
 
 
 def observation_timeout_s(inventory: Inventory) -> float:

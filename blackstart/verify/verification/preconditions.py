@@ -12,14 +12,8 @@ from dataclasses import dataclass
 
 from pydantic import TypeAdapter
 
-from blackstart.drills.preconditions.dependents import find_reach
 from blackstart.drills.preconditions.locks import lock_problems
 from blackstart.drills.preconditions.never_down import never_down_problems
-from blackstart.drills.preconditions.power import (
-    declared_readings,
-    monitored_readings,
-    power_problems,
-)
 from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 from blackstart.drills.preconditions.running_work import work_problems
 from blackstart.drills.preconditions.watched_machines import probe_problems
@@ -50,6 +44,12 @@ from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import propagate_unknown
 from blackstart.observe.probes.once import probe_once
 from blackstart.runtime.redaction import mask
+lazy from blackstart.drills.preconditions.dependents import find_reach
+lazy from blackstart.drills.preconditions.power import (
+    declared_readings,
+    monitored_readings,
+    power_problems,
+)
 
 WORK, LOCKS = "no_work_is_interrupted", "no_guest_in_use_is_locked"
 POWER, GROUPS = "ups_is_on_mains", "never_down_groups_keep_a_member"

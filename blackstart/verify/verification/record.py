@@ -37,7 +37,6 @@ from blackstart.reports.findings.store import (
 from blackstart.reports.findings.table import describe_overdue_finding, overdue_findings
 from blackstart.reports.findings.tracked_finding import ON_TWINS, OWNER, VERIFY, TrackedFinding
 from blackstart.verify.verification import open_failures
-from blackstart.verify.verification.drilled_hosts import drilled_hosts
 from blackstart.verify.verification.evidence import VerifyEvidence, apply_evidence
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.observation import DrillRegressionStatus
@@ -48,6 +47,7 @@ from blackstart.verify.verification.stored_states import (
     read_memory,
     update_memory,
 )
+lazy from blackstart.verify.verification.drilled_hosts import drilled_hosts
 
 HOST_FINDINGS = "findings.json"
 MAX_NEW_DRILLS = 10

@@ -23,14 +23,14 @@ from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.comparing.tolerances import path_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import READ_S, HostStateReader
-from blackstart.observe.monitors.compare import works_now
-from blackstart.observe.probes.base import ProbeResult
-from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.reports.findings.drill_losses import concerns_any, lost_paths, stored_states
 from blackstart.reports.findings.tracked_finding import VERIFY, TrackedFinding
 from blackstart.verify.verification.evidence import running_items
 from blackstart.verify.verification.observation import DrillRegressionStatus
 from blackstart.verify.verification.repairs import has_gained_restart_policy, is_cause_gone
+lazy from blackstart.observe.monitors.compare import works_now
+lazy from blackstart.observe.probes.base import ProbeResult
+lazy from blackstart.observe.probes.runner import ProbeRunner
 
 _PROBED = {
     "services-answer": "service",

@@ -44,7 +44,6 @@ from blackstart.model.site.census import with_census_additions
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.behaviour.site_addresses import site_map
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.startup.clients import clients_of
 from blackstart.predict.forecast.collect import hosts_that_boot
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.forecast.model import ForecastOperation
@@ -99,6 +98,7 @@ from blackstart.verify.verification.services import unprobed_service_findings
 from blackstart.verify.verification.slow_hosts import with_timeout_cause
 from blackstart.verify.verification.status import result_file
 from blackstart.verify.verification.unsafe_starts import without_unsafe_starts
+lazy from blackstart.observe.hoststate.startup.clients import clients_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,8 +11,8 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.units import should_stay_active
-from blackstart.observe.probes.base import ProbeResult
 from blackstart.runtime.redaction import mask
+lazy from blackstart.observe.probes.base import ProbeResult
 
 _PLUMBING = re.compile(r"(systemd-|blackstart-|dbus|polkit|user@|containerd\.|.*getty).*")
 

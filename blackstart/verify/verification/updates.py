@@ -20,7 +20,6 @@ from blackstart.observe.hoststate.diagnosing.assessment import (
     assess,
 )
 from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.observe.hoststate.service_fixes import system_units
@@ -36,6 +35,7 @@ from blackstart.verify.verification.losses import UNREAD_FOR
 from blackstart.verify.verification.previous_boot import PreviousBoot, read_previous_boot
 from blackstart.verify.verification.removals import with_side_effects
 from blackstart.verify.verification.stored_states import UpdateBaseline
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 MAX_IDLE_BASELINES = 3
 """How many older baselines are kept only for services that were not running."""

@@ -2,11 +2,14 @@
 
 import json
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
 
+from blackstart.runtime.invocation import pytest_command
 from blackstart.ui import progress
+from blackstart.verify.verification.checks import CHECKS, _pytest_settings
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import CONFTEST
 from tests.support.verify.command_line import Home
@@ -190,3 +193,17 @@ def test_verify_timeout_exits_3_and_names_the_step_that_was_running(home, monkey
     monkeypatch.setattr("blackstart.verify.verification.checks.BOUND_S", 0.001)
     done = home.verify()
     assert (done.returncode, done.stderr.endswith(", while loading checks\n")) == (3, True)
+
+
+@pytest.mark.extended
+def test_strict_ini_file_may_name_the_plugins_that_verify_leaves_out(tmp_path, monkeypatch):
+    monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
+    settings = "[pytest]\nstrict = true\nlog_cli = true\nrequired_plugins = allure-pytest\n"
+    (tmp_path / "pytest.ini").write_text(settings)
+    options = _pytest_settings(CHECKS[1], str(tmp_path))
+    assert "-pno:logging" in options
+    result = subprocess.run(
+        pytest_command(*options), cwd=tmp_path, capture_output=True, check=False
+    )
+    assert b"no tests ran" in result.stdout
+    assert not result.stderr

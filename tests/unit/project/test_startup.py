@@ -39,7 +39,7 @@ assert before > count() == 0
 def modules_of_each_process(directory, *arguments):
     command = [sys.executable, "-c", RECORDER, *arguments]
     result = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
-    assert result.returncode in (0, 1), result.stdout + result.stderr
+    assert result.returncode in (0, 1, 3), result.stdout + result.stderr
     return [set(file.read_text().split()) for file in directory.glob("modules-*")]
 
 
@@ -50,6 +50,14 @@ def test_simulated_drill_loads_at_most_650_modules_and_no_twin_or_rehearsal(tmp_
     assert max(map(len, processes)) <= 650
     unwanted = ("blackstart.copies", "blackstart.practice.replay", "blackstart.practice.rack")
     assert [name for name in loaded if name.startswith(unwanted)] == []
+
+
+def test_verify_does_not_load_the_engine_of_drills(tmp_path):
+    site = "site: lab\ndomain: lab.test\nssh: none\nnodes: {box: {address: 127.0.0.9}}\n"
+    (tmp_path / "site.yaml").write_text(site)
+    loaded = set().union(*modules_of_each_process(tmp_path, "verify", "--inventory=site.yaml"))
+    assert "blackstart.plugin.checks" in loaded
+    assert "blackstart.drills.engine" not in loaded
 
 
 @pytest.mark.parametrize("command", ["history", "findings list"])

@@ -32,7 +32,7 @@ from blackstart.model.values.observed import Observed
 from blackstart.model.values.versions import is_version_at_least
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.timeouts import explain_timeout
-from blackstart.observe.collect.host.ups_scripts import (
+lazy from blackstart.observe.collect.host.ups_scripts import (
     SENDS_MESSAGES,
     Command,
     calls_program,

@@ -7,10 +7,10 @@ from blackstart.linux.mounts import is_remote
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.model import LoggedError, OutgoingConnection
 from blackstart.observe.hoststate.behaviour.signs import ServiceBeforeAfter
-from blackstart.observe.hoststate.behaviour.templates import digest
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.model import HostState, MountedFilesystemState
 from blackstart.observe.hoststate.storage.users import mount_point_of, users_of
+lazy from blackstart.observe.hoststate.behaviour.templates import digest
 
 
 def fault_of(pair: ServiceBeforeAfter) -> FaultWindow | None:

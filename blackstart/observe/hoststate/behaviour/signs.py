@@ -4,7 +4,6 @@ from collections.abc import Container, Mapping
 from dataclasses import dataclass
 from enum import IntEnum
 
-from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND
 from blackstart.observe.hoststate.behaviour.model import (
     HostServiceBehaviour,
     LoggedError,
@@ -13,6 +12,7 @@ from blackstart.observe.hoststate.behaviour.model import (
 )
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ListeningPort
+lazy from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND
 
 START_S = 60
 """What a service does this soon after its start belongs to the start."""

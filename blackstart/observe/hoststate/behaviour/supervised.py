@@ -1,11 +1,11 @@
 """Tell apart the daemons that one supervisor runs, such as those of the MAAS snap."""
 
 from blackstart.observe.hoststate.agent.supervisors import is_supervisor
-from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.model import HostState, ServiceProbeRequest
+lazy from blackstart.observe.hoststate.behaviour.blame import question_of
 
 
 def daemon_of(problem: StateRegression, before: HostState) -> str:

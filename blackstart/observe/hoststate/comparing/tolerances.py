@@ -8,7 +8,7 @@ from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import tolerance_covers
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.guests.boot import NOT_BOOTED
-from blackstart.observe.hoststate.losses.grouping import owner_of
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 
 def path_of(host: str, problem: StateRegression) -> str:

@@ -36,7 +36,6 @@ from blackstart.observe.hoststate.diagnosing.check_matching import predicts
 from blackstart.observe.hoststate.diagnosing.container_addresses import with_address_changes
 from blackstart.observe.hoststate.diagnosing.guest_starts import with_start_predictions
 from blackstart.observe.hoststate.diagnosing.lockout import LOCKOUT_CHECKS
-from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races, with_lost_races
 from blackstart.observe.hoststate.diagnosing.persistent_losses import (
     IPV4,
     has_lasting_cause,
@@ -47,10 +46,7 @@ from blackstart.observe.hoststate.diagnosing.predictions import (
     checks_predicting,
 )
 from blackstart.observe.hoststate.diagnosing.stale_files import read_stale_files
-from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.losses.edits import without_edit_hint
-from blackstart.observe.hoststate.losses.grouping import owner_of
-from blackstart.observe.hoststate.losses.logs import best_line, read_logs
 from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort
 from blackstart.observe.hoststate.service_fixes import restart_fix, retry_fix, system_units
 from blackstart.observe.hoststate.subjects.ports import owner_of_port, sockets_at
@@ -59,6 +55,10 @@ from blackstart.observe.hoststate.subjects.unsaved_changes import (
     runtime_directory_advice,
     unsaved_change_advice,
 )
+lazy from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races, with_lost_races
+lazy from blackstart.observe.hoststate.guests.stopped import FAILED_START
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
+lazy from blackstart.observe.hoststate.losses.logs import best_line, read_logs
 
 _RESOLVED = "systemd-resolved.service"
 _NO_ADDRESS = re.compile(r"(?i)cannot assign requested address|unknown interface (\S+)")

@@ -5,7 +5,6 @@ from collections.abc import Iterable
 
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.repairs.catalogue import kinds_of
-from blackstart.observe.hoststate.behaviour.blame import upstream_servers
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.diagnosing.assessment import services_of
 from blackstart.observe.hoststate.diagnosing.predictions import (
@@ -13,6 +12,7 @@ from blackstart.observe.hoststate.diagnosing.predictions import (
     checks_predicting,
 )
 from blackstart.observe.hoststate.model import FailedCheck, HostState
+lazy from blackstart.observe.hoststate.behaviour.blame import upstream_servers
 
 _SERVICE_PARTS = ("units", "user_units", "containers", "podman", "ports", "mounts", "directories")
 """The parts whose losses any check may predict, by naming the lost item."""

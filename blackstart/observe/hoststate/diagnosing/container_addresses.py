@@ -4,15 +4,19 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from blackstart.model.results.fixes import Fix, is_repair
-from blackstart.observe.hoststate.behaviour.blame import backends_of, question_of, upstream_servers
 from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
 )
 from blackstart.observe.hoststate.diagnosing.persistent_losses import moved_addresses
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.service_fixes import restart_fix
 from blackstart.observe.hoststate.subjects.answers import BAD_GATEWAY, SERVER_ERROR
+lazy from blackstart.observe.hoststate.behaviour.blame import (
+    backends_of,
+    question_of,
+    upstream_servers,
+)
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 RESERVE_ADDRESSES = Fix.advice(
     "give the network an ip_range that excludes its fixed addresses, and recreate it with its "

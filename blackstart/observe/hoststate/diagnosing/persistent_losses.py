@@ -6,11 +6,11 @@ A loss with such a cause is awaited only while ``waiting.early_stop`` finds some
 import re
 from collections.abc import Iterable, Iterator
 
-from blackstart.observe.hoststate.behaviour.blame import upstream_servers
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.observe.hoststate.behaviour.blame import upstream_servers
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 IPV4 = re.compile(r"\d+\.\d+\.\d+\.\d+")
 

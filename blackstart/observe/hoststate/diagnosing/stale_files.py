@@ -8,13 +8,13 @@ from dataclasses import replace
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
-from blackstart.linux.databases import is_database_lock
 from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
 )
-from blackstart.observe.hoststate.losses.logs import best_line
+lazy from blackstart.linux.databases import is_database_lock
+lazy from blackstart.observe.hoststate.losses.logs import best_line
 
 _LOCK_FILE = re.compile(r"(?<![\w/])/[\w./@+-]+[.](?:pid|lock|lck)\b")
 _IS_HELD = re.compile(r"(?i)\bexists\b|already|another (instance|process)|\bstale\b")

@@ -5,7 +5,6 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from blackstart.model.results.fixes import Fix, join_fixes
-from blackstart.observe.hoststate.behaviour.blame import backends_of, peers_of
 from blackstart.observe.hoststate.changes import (
     OFFERED,
     PROCESS_PARTS,
@@ -20,11 +19,12 @@ from blackstart.observe.hoststate.diagnosing.assessment import (
     RecoveryAssessment,
 )
 from blackstart.observe.hoststate.losses.edits import edited_files
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.service_fixes import system_units
 from blackstart.observe.hoststate.subjects.answers import BAD_GATEWAY, SERVER_ERROR
 from blackstart.observe.hoststate.updates.changes import SoftwareUpdate, has_restarted
+lazy from blackstart.observe.hoststate.behaviour.blame import backends_of, peers_of
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 JUDGED_PARTS = (*SERVICE_PARTS, "behaviour", "databases", "directories")
 _ENGINE_UNITS = ("docker.service", "containerd.service")

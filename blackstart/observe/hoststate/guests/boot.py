@@ -11,10 +11,10 @@ from collections.abc import Collection
 from enum import Enum
 
 from blackstart.observe.hoststate.guests import commands
-from blackstart.observe.hoststate.guests.boot_errors import find_guest_dead_end
 from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState
-from blackstart.observe.hoststate.guests.pair import GuestBeforeAfter
 from blackstart.runtime.redaction import quote_log
+lazy from blackstart.observe.hoststate.guests.boot_errors import find_guest_dead_end
+lazy from blackstart.observe.hoststate.guests.pair import GuestBeforeAfter
 
 NOT_BOOTED = "not booted"
 FIRMWARE_S = 60

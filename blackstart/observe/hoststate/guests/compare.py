@@ -4,10 +4,10 @@ from collections import Counter
 
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState, guest_of_process
-from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.model import HostState, StateReadErrorKind
 lazy from blackstart.observe.hoststate.guests.boot import compare_boot
 lazy from blackstart.observe.hoststate.guests.inside import Compare, compare_inside
+lazy from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 lazy from blackstart.observe.hoststate.guests.stopped import compare_stopped
 
 

@@ -3,11 +3,11 @@
 import re
 from collections.abc import Iterator
 
-from blackstart.observe.hoststate.behaviour.blame import blame, question_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.observe.hoststate.behaviour.blame import blame, question_of
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 _UNIT_DIRECTORIES = (
     r"(default|sysconfig|conf\.d|init\.d|pam\.d|(containers/)?systemd(/system|/user)?)"

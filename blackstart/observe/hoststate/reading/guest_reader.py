@@ -15,18 +15,18 @@ from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
-from blackstart.observe.hoststate.guests.screenshots import (
-    needs_screenshot,
-    read_screen,
-    with_screen,
-)
 from blackstart.observe.hoststate.guests.slow_reads import reporting_slow_read
-from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
-from blackstart.observe.hoststate.losses.logs import clean, read_logs
 from blackstart.observe.hoststate.model import HostState, StateReadError
 from blackstart.observe.hoststate.reading import agent_runner
 from blackstart.observe.hoststate.reading.host_reader import GUESTS_S, RUNNING, HostStateReader
 from blackstart.pace import paced, timeout_factor
+lazy from blackstart.observe.hoststate.guests.screenshots import (
+    needs_screenshot,
+    read_screen,
+    with_screen,
+)
+lazy from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
+lazy from blackstart.observe.hoststate.losses.logs import clean, read_logs
 
 AT_ONCE = 6
 """The most guests of one hypervisor that are read at a time; its connection has eight sessions."""

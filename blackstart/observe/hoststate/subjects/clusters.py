@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from blackstart.model.results.fixes import Fix
 from blackstart.model.snapshots.cluster import Cluster, ClusterMemberHealth, MachineClusterReport
-from blackstart.observe.clusters.compare import compare_cluster, describe_redundancy
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.rules import ClusterProblem
 from blackstart.observe.clusters.script import cluster_sections, parse_view
@@ -23,6 +22,7 @@ from blackstart.observe.hoststate.subject_base import (
     HostStateTopicGroup,
     UnreadableHostStateError,
 )
+lazy from blackstart.observe.clusters.compare import compare_cluster, describe_redundancy
 
 PART = "clusters"
 _HERE = "this host"

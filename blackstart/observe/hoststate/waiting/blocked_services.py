@@ -10,7 +10,7 @@ from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
 )
-from blackstart.observe.hoststate.waiting.early_stop import idle_s_of
+lazy from blackstart.observe.hoststate.waiting.early_stop import idle_s_of
 
 
 def needs_repair(loss: CauseWithRegressions, result: RecoveryAssessment) -> bool:

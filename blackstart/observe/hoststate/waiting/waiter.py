@@ -12,10 +12,8 @@ from blackstart.model.values.durations import format_time_left
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes, with_diagnoses
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
-from blackstart.observe.hoststate.waiting.early_stop import idle_s_of
 from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead
 from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
@@ -25,6 +23,8 @@ from blackstart.observe.hoststate.waiting.wait_policy import (
     certain_losses,
     next_step,
 )
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
+lazy from blackstart.observe.hoststate.waiting.early_stop import idle_s_of
 
 LOGIN = "login"
 """The item that is missing in a read that failed altogether."""
