@@ -34,6 +34,7 @@ class _SignalState:
     """
 
     deferring: bool = False
+    defers_only_first: bool = False
     received_at: float | None = None
     deferred: list[int] = field(default_factory=list)
 
@@ -46,7 +47,7 @@ def _raise_interrupt(number: int, _: FrameType | None) -> None:
     if before is not None and now - before < ONE_WISH_S:
         return
     _STATE.received_at = now
-    if _STATE.deferring:
+    if _STATE.deferring and not (_STATE.defers_only_first and _STATE.deferred):
         _STATE.deferred.append(number)
         return
     raise _interrupt_for(number)
@@ -57,15 +58,16 @@ def _interrupt_for(number: int) -> KeyboardInterrupt:
 
 
 @contextmanager
-def deferring_signals() -> Iterator[None]:
+def deferring_signals(*, only_first: bool = False) -> Iterator[None]:
     """Defer signals until the end of the block, so that no step is interrupted half-way.
 
+    With ``only_first``, a second request to stop interrupts the block.
     Python handles signals only in the main thread, so other threads are never interrupted.
     """
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    _STATE.deferred, _STATE.deferring = [], True
+    _STATE.deferred, _STATE.defers_only_first, _STATE.deferring = [], only_first, True
     try:
         yield
     finally:

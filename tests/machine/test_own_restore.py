@@ -78,7 +78,7 @@ def test_custom_restore_passes_for_a_complete_and_recent_backup(site: SiteDriver
 @pytest.mark.parametrize(
     ("command", "declared", "verdict", "said"),
     [
-        ("echo no repository >&2; exit 10", {}, "fail", "exited with 10: no repository"),
+        ("echo no repository >&2; exit 10", {}, "fail", "exited with 10: “no repository”"),
         ("true", {}, "fail", f"{SENTINEL} is missing from the restored files"),
         (f'{COPY}; echo old >"$INTO{SENTINEL}"', {}, "fail", "differs from the live file"),
         (COPY, {"sentinel": None, "proof": "echo torn; false"}, "fail", "exit 1 torn"),

@@ -40,6 +40,15 @@ WantedBy=multi-user.target
 END
 systemctl enable --now website
 """
+SLOW_HOLD = """
+cat >/usr/local/bin/mkdir <<'END'
+#!/bin/sh
+case $* in */system/website.service.d) touch /run/holding; sleep 8; touch /run/held ;; esac
+exec /usr/bin/mkdir "$@"
+END
+chmod +x /usr/local/bin/mkdir
+"""
+"""Delays the command that keeps the stopped website from starting."""
 LEFTOVERS = """
 systemctl list-units --no-legend 'blackstart*'
 pgrep -l -x 'timeout|sudo|stat|sleep|sh' || :
@@ -96,13 +105,30 @@ def test_reboot_passes_and_leaves_nothing(host):
     wait_until(host, f'[ -z "$({LEFTOVERS})" ]', bound_s=30)
 
 
-def test_dead_man_starts_a_stopped_service_after_sigkill_and_leaves_nothing(host):
+def signal_drill(host, condition, kill):
+    """Start a drill that stops the website, and signal it once a condition holds on the host."""
     (host.home / "test_stop.py").write_text(SCENARIO)
     with ThreadPoolExecutor() as pool:
         drill = pool.submit(blackstart, host, "drill", "--arm=home", "--no-report", "test_stop.py")
-        wait_until(host, "! systemctl is-active website")
-        host.run_program("sh", "-c", "kill -KILL $(cat pid)").check()
+        wait_until(host, condition)
+        host.run_program("sh", "-c", f"pid=$(cat pid); {kill}").check()
         assert not drill.result().ok
+
+
+@pytest.mark.parametrize("host", ["debian-13"], indirect=True)
+def test_interrupted_command_of_a_fault_ends_before_the_undo_begins(host):
+    host.console(SLOW_HOLD).check()
+
+    signal_drill(host, "[ -e /run/holding ]", "kill -TERM $pid")
+
+    wait_until(host, "[ -e /run/held ]")
+    wait_until(host, f'[ -z "$({LEFTOVERS})" ]', bound_s=30)
+    host.console("systemctl is-active website; [ ! -e /run/systemd/system/website*.d ]").check()
+
+
+def test_dead_man_starts_a_stopped_service_after_sigkill_and_leaves_nothing(host):
+    with_children = "kill -KILL $(cat /proc/$pid/task/*/children) $pid"
+    signal_drill(host, "! systemctl is-active website", with_children)
 
     wait_until(host, "systemctl is-active website")
     blackstart(host, "recover").check()

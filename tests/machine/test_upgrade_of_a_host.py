@@ -127,7 +127,7 @@ def test_verify_fails_for_what_a_bad_upgrade_has_broken(host: Machine) -> None:
     install(host, 2, port=8081, start="/bin/gone")
     code, said = verify(host, "--after upgrade --json after.json")
     assert code == 1, said
-    for text in ("web.service has failed", "journalctl -b -n 50 -u web.service", "web 1 → 2"):
+    for text in ("web.service has failed", "--no-remove -y web=1", "web 1 → 2"):
         assert text in said
     (changes,) = json.loads((site / "after.json").read_text())["upgrade"]["hosts"].values()
     assert [item["part"] for item in changes["lost"]] == ["units", "ports"]

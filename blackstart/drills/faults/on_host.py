@@ -21,6 +21,7 @@ from blackstart.model.faults.changes import undo_of
 from blackstart.model.faults.deadman import FIRED, NOT_RENEWED, DeadManTimer
 from blackstart.model.faults.steps import FaultStep
 from blackstart.pace import paced
+from blackstart.runtime.signals import deferring_signals
 lazy from blackstart.drills.faults.registry import changes_of
 
 CHANGE_TIMEOUT_S = paced(60.0)
@@ -50,7 +51,9 @@ def run_guarded(
     """
     deadman = require_deadman(plan)
     host = deadman.host
-    result = site.runner.run(host, deadman.guarding(command), timeout_s=timeout_s)
+    # An interrupted command would continue on the host, and could take effect after the undo.
+    with deferring_signals(only_first=True):
+        result = site.runner.run(host, deadman.guarding(command), timeout_s=timeout_s)
     if result.exit_code == FIRED:
         raise Rejected(f"{host}: the dead-man timer has fired too early")
     if result.exit_code == NOT_RENEWED:

@@ -59,3 +59,18 @@ def test_it_waits_until_nothing_is_half_begun() -> None:
         with deferring_signals():
             steps.append("told once")
     assert steps == ["begun whole", "told once"]
+
+
+def test_second_request_interrupts_a_block_that_defers_only_the_first(monkeypatch):
+    monkeypatch.setattr("blackstart.runtime.signals.ONE_WISH_S", 0)
+    signals_sent = []
+
+    def send_signals():
+        with deferring_signals(only_first=True):
+            for number in (signal.SIGINT, signal.SIGINT, signal.SIGTERM):
+                signals_sent.append(number)
+                os.kill(os.getpid(), number)
+
+    with signals_as_interrupts(), pytest.raises(KeyboardInterrupt):
+        send_signals()
+    assert signals_sent == [signal.SIGINT, signal.SIGINT]
