@@ -19,7 +19,7 @@ from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.measurements.base import Measurement, close_all
 from blackstart.drills.engine.measurements.registry import create_measurements
 from blackstart.drills.engine.rescue import prepare_for_repair
-from blackstart.drills.engine.steady_state import STEADY_S, RecoveryWaiter
+from blackstart.drills.engine.steady_state import STEADY_S, ProbeRecording, RecoveryWaiter
 from blackstart.drills.engine.strength import ParameterizedFault, tune
 from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
@@ -202,6 +202,7 @@ class DrillPreflight(DrillComponent):
     check_baselines: Callable[[Mapping[str, HostStatesAroundFault]], None] = lambda _: None
     measurements: list[Measurement] = field(default_factory=list)
     _baselines_at: float | None = None
+    _probes: ProbeRecording | None = None
 
     def plan(self) -> None:
         """Plan the faults and run the guards, for ``--plan``. Raises ``Refusal``."""
@@ -216,17 +217,22 @@ class DrillPreflight(DrillComponent):
         Raises ``Refusal``. After that or Ctrl-C, both are stopped again; no fault needs an undo.
         """
         with self._journalling_refusal():
-            self._plan_and_run_guards()
-            self.drill.follow_ups.validate()
-            if not self.site.simulated:
-                resolve_lazy_imports(*_NEEDED_DURING_A_FAULT)
-            probes = self.drill.probes
             try:
+                self._plan_and_run_guards()
+                self.drill.follow_ups.validate()
+                if not self.site.simulated:
+                    resolve_lazy_imports(*_NEEDED_DURING_A_FAULT)
                 self._start_observing()
             except BaseException:
                 self.log.rolling_back = True  # a write error must not replace this error
-                probes.stop()
+                if self._probes is not None:
+                    self._probes.stop()
                 raise
+
+    def _start_pings(self) -> None:
+        """Start the probes if they are only pings, so that the steady state overlaps the reads."""
+        self._probes = self.drill.probes
+        self._probes.start_if_only_pings()
 
     @contextmanager
     def _journalling_refusal(self) -> Iterator[None]:
@@ -311,7 +317,7 @@ class DrillPreflight(DrillComponent):
     def _start_observing(self) -> None:
         """Read the hosts' baselines, and start the probes and the measurements."""
         drill = self.drill
-        drill.probes.start_if_only_pings()
+        self._start_pings()
         for measurement in self.measurements:
             measurement.before_baselines()
         baselines = self._read_baselines()
@@ -348,6 +354,8 @@ class DrillPreflight(DrillComponent):
         is_armed = options.armed == self.site.inventory.site
         if options.gate is None or not (is_armed or options.plan_only):
             return GateResult()
+        if not options.plan_only:
+            self._start_pings()
         result = options.gate(drill.plans, self._read_baselines)
         guard = NoKnownBlockerGuard().name
         is_waived = guard in options.waive
