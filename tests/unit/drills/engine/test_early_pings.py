@@ -5,11 +5,17 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine import steady_state
+from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.safety.options import GateResult
 from blackstart.drivers.time import SystemClock, wait_for
+from blackstart.errors import Refusal
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.icmp import IcmpProbe
 from blackstart.observe.probes.runner import ProbeRunner
+from blackstart.practice.simulation.world import SimulatedSiteState
+from tests.support.drills.harness import Harness
 from tests.support.drills.scripted_probe import Scripted
+from tests.support.sites.inventories import small_site
 
 
 class LossySocket:
@@ -57,3 +63,17 @@ def test_no_probe_starts_early_if_one_would_reach_a_service():
     recording.stop()
     assert not recording.started
     assert not files
+
+
+def test_pings_run_during_the_gate_and_stop_if_it_refuses(tmp_path, monkeypatch):
+    recording = steady_state.ProbeRecording
+    monkeypatch.setattr(recording, "start_if_only_pings", recording.start)
+
+    def gate(*_):
+        assert drill.probes.started
+        return GateResult(["nginx is off"])
+
+    drill = Harness(tmp_path, SimulatedSiteState(small_site())).drill(gate=gate)
+    with pytest.raises(Refusal, match="nginx is off"), drill.fault(reboot("a1")):
+        pass
+    assert drill.probes.stopped
