@@ -181,6 +181,7 @@ def time_checks(session: Session, site: str) -> None:
     """Check the site through each interface, and the server around a reboot."""
     session.time("`watch test`", "blackstart watch test")
     session.time("`watch enable`", "blackstart watch enable", ANY_VERDICT)
+    session.run("systemctl stop 'blackstart-*.timer'")  # a poll would disturb later commands
     session.time_service("timer: the watch", f"blackstart-watch@{site}", ANY_VERDICT)
     session.time_service("timer: the watch's poll", f"blackstart-boots@{site}")
     checks = "pytest ~/blackstart/checks --inventory home.yaml"

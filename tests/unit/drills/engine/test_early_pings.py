@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart import default_invariants
 from blackstart.drills.engine import steady_state
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.safety.options import GateResult
@@ -75,5 +76,5 @@ def test_pings_run_during_the_gate_and_stop_if_it_refuses(tmp_path, monkeypatch)
 
     drill = Harness(tmp_path, SimulatedSiteState(small_site())).drill(gate=gate)
     with pytest.raises(Refusal, match="nginx is off"), drill.fault(reboot("a1")):
-        pass
+        drill.recovers(*default_invariants(drill.inventory))
     assert drill.probes.stopped
