@@ -26,8 +26,7 @@ cp -r /srv/www /srv/image/
 tar -C /srv/image -c . | docker import - web:1
 """
 _INSTALL = (
-    "python3 -m venv ~/.venv && . ~/.venv/bin/activate "
-    "&& pip install -q --no-index --find-links ~/wheels 'blackstart[report]'"
+    "python3 -m venv ~/.venv && . ~/.venv/bin/activate && pip install -q --no-index ~/wheels/*.whl"
 )
 
 

@@ -9,6 +9,7 @@ import sys
 import tempfile
 import zlib
 from collections.abc import Generator, Iterator, Sequence
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -154,6 +155,8 @@ def pytest_collection_finish() -> None:
     A lazy import that a test resolves during a monkeypatch would keep the patched value.
     """
     resolve_lazy_imports("blackstart")
+    # httpx imports it late, and keeps its exceptions even if pytester then forgets the module.
+    import_module("httpcore")
     gc.freeze()
     gc.set_threshold(100_000, 10, 10)  # reference counting frees most objects before that
     gc.enable()

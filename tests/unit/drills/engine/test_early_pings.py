@@ -67,14 +67,18 @@ def test_no_probe_starts_early_if_one_would_reach_a_service():
 
 
 def test_pings_run_during_the_gate_and_stop_if_it_refuses(tmp_path, monkeypatch):
-    recording = steady_state.ProbeRecording
-    monkeypatch.setattr(recording, "start_if_only_pings", recording.start)
+    recordings = []
+
+    def start(recording):  # simulated probes are no pings
+        recordings.append(recording)
+        recording.start()
 
     def gate(*_):
-        assert drill.probes.started
+        assert recordings
         return GateResult(["nginx is off"])
 
+    monkeypatch.setattr(steady_state.ProbeRecording, "start_if_only_pings", start)
     drill = Harness(tmp_path, SimulatedSiteState(small_site())).drill(gate=gate)
     with pytest.raises(Refusal, match="nginx is off"), drill.fault(reboot("a1")):
         drill.recovers(*default_invariants(drill.inventory))
-    assert drill.probes.stopped
+    assert recordings[0].stopped
