@@ -5,6 +5,8 @@ systemctl show -p Result -p ConditionResult -p Requires -p Requisite -p BindsTo 
 # What systemd logs before journald runs, such as a bad setting or a cycle, has no unit.
 dmesg | grep -F ' systemd[1]: ' | grep -F -- @UNIT@ | tail -n 5
 journalctl --all -b -q --no-pager --no-hostname -o short-monotonic -n 60 --unit=@UNIT@
+# That misses a helper of systemd, such as (sd-listen), if it ended before journald looked it up.
+journalctl --all -b -q --no-pager --no-hostname -o short-monotonic -n 8 UNIT=@UNIT@ _UID=0
 # Many servers log to files of their own. systemd created this socket when it started.
 find /var/log/@NAME@ -maxdepth 1 -name '*.log' ! -name '*access*' -newer /run/systemd/notify 2>/dev/null |
     head -n 4 | while read -r file; do
