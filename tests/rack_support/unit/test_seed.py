@@ -8,6 +8,7 @@ import subprocess
 import tarfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 
 import dns.reversename
 import dns.zone
@@ -18,6 +19,7 @@ from blackstart.practice.rack.lifecycle import SAVED_FOR_S
 from blackstart.practice.rack.seed import base, corosync, datacenter, files, maas, volumes
 from blackstart.practice.rack.seed import dns as zones
 from blackstart.practice.rack.seed import maas as dhcp
+from blackstart.practice.rack.seed.volumes import create_guest_volumes
 from blackstart.practice.rack.standins import k3s
 from blackstart.practice.rack.standins.k3s.cluster import FakeK3sServerConfig
 from blackstart.practice.rack.standins.k3s.server import K3sTokenAccounts
@@ -427,3 +429,13 @@ def test_a_new_site_has_a_backup_of_every_guest_and_of_its_configuration(compose
                 held.remove(name)
         assert not held
         assert stat.S_IMODE((day / "etc-pve.tar").stat().st_mode) == 0o600
+
+
+def test_disk_is_formatted_without_sbin_in_the_path_as_after_su(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    guest = SimpleNamespace(name="dns1", role="dns1", kind="domain", uses_efi=False)
+    (tmp_path / "content").mkdir()
+    uuid = "00000000-0000-0000-0000-000000000001"
+    create_guest_volumes(guest, tmp_path / "content", uuid, tmp_path)
+    with (tmp_path / "dns1.raw").open("rb") as disk:
+        assert b"dns1" in disk.read(2048)

@@ -1,9 +1,9 @@
 """Makes volumes of guests on the host: disks with content, firmware and cloud-init drives."""
 
 import os
-import subprocess
 from pathlib import Path
 
+from blackstart.practice.rack.command import run
 from blackstart.practice.rack.topology import RackGuest
 
 STORE = "local"
@@ -47,8 +47,7 @@ def volume_path(images: Path, volume: str) -> Path:
 def create_guest_volumes(guest: RackGuest, content: Path, uuid: str, images: Path) -> None:
     """Write all volumes of a guest; ``content`` becomes its disk's file tree.
 
-    All files are sparse. Raises ``subprocess.SubprocessError`` when a tool fails or takes over 120
-    s.
+    All files are sparse. Raises ``RackError`` if a tool fails or takes over 120 s.
     """
     disk = volume_path(images, disk_volume(guest))
     disk.parent.mkdir(parents=True, exist_ok=True)
@@ -84,4 +83,4 @@ def _create_sparse_file(file: Path, size: int) -> None:
 
 
 def _run_tool(*words: str) -> None:
-    subprocess.run(words, check=True, timeout=TOOL_LIMIT_S, stdin=subprocess.DEVNULL)
+    run(words, timeout=TOOL_LIMIT_S, stdin="")
