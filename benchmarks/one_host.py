@@ -81,6 +81,8 @@ def _add_database(host: Machine) -> None:
     """A service that the web service requires. Its start waits, and takes processor time."""
     host.unit(
         "database.service",
+        "[Unit]",
+        "Wants=web.service",  # which systemd stops with it
         "[Service]",
         f"ExecStartPre=sleep {STARTS_S}",
         "ExecStartPre=/usr/bin/python3 -c 'sum(i * i for i in range(10**7))'",

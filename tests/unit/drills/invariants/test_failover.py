@@ -47,6 +47,10 @@ def test_outage_of_the_move_back_is_added():
     assert judge(dns(range(10, 16), range(50, 52)))[1].endswith("was away for 10s")
 
 
+def test_service_that_stays_away_after_the_move_back_has_no_total_outage():
+    assert "had not returned" in judge(dns(range(10, 16), range(70, 80)))[1]
+
+
 def test_standby_that_does_not_serve_fails_although_the_service_returns():
     verdict, reason = judge(dns(range(10, 50)))
 

@@ -17,7 +17,7 @@ from blackstart.drills.safety.guards.base import (
 )
 from blackstart.drills.safety.guards.consent import TOLERATED_S, clock_is_behind
 from blackstart.drills.safety.guards.etc_pve import CLOCKS_APART_S
-from blackstart.drills.safety.guards.practised import count_watched_passes
+from blackstart.drills.safety.guards.practised import count_watched_passes, journals_of_scenario
 from blackstart.drills.safety.guards.switches import is_switch_proven
 from blackstart.drills.safety.journal import IN_MEMORY, DrillJournal
 from blackstart.drills.safety.options import GateResult
@@ -383,6 +383,12 @@ def test_clock_may_be_behind_the_newest_journal_by_one_day(tmp_path, behind_s, i
 def test_only_watched_passes_of_the_same_scenario_count_as_practice(tmp_path, journals, count):
     write_journals(tmp_path, *journals)
     assert count_watched_passes(tmp_path, "lab", "test") == count
+
+
+def test_scenario_with_any_parameters_is_still_the_same_function(tmp_path):
+    write_journals(tmp_path, drill(scenario="test[web]"), drill(scenario="other[db]"))
+    journals = journals_of_scenario(tmp_path, "lab", "test[db]", any_parameters=True)
+    assert [begin.scenario for _, begin in journals] == ["test[web]"]
 
 
 OTHER_PLUG = [("a1", "other")]

@@ -93,6 +93,13 @@ def test_share_of_another_server_does_not_count(judge):
     assert not judge(GUEST_STOP, a1=observed(writing(SOFT, address=A2))).is_warning
 
 
+@pytest.mark.parametrize("open_ended", [True, False])
+def test_hard_mount_waits_for_a_stopped_service_unless_that_has_no_end(judge, open_ended):
+    strength = {"values": {"duration": 5}, "open_ended": open_ended}
+    plan = service_stop(**{SHARE_PROTOCOLS: ["nfs"], "strength": strength}) | {"target": "box"}
+    assert judge(plan, a1=observed(writing(HARD, address=BOX))).blocks_drill == open_ended
+
+
 def test_client_counts_only_if_it_stays_up(judge):
     disk = observed(writing(HARD, address=BOX))
     assert judge(GUEST_STOP, a1=disk).blocks_drill
