@@ -59,7 +59,6 @@ TESTS = (
     *_tests("unit/copies/twin/guests", "appliance_judge", "hypervisor"),
     "unit/copies/twin/site/test_first_boot.py",
     *_tests("simulation", "cases", "consent_limits", "left_behind", "recover_released"),
-    "simulation/test_dhcp_restart.py",
     *_tests("unit/observe/services", "choice", "identity"),
 )
 """Glob patterns below ``tests/``. The fast and the extended tests in these files run."""

@@ -391,6 +391,11 @@ def test_scenario_with_any_parameters_is_still_the_same_function(tmp_path):
     assert [begin.scenario for _, begin in journals] == ["test[web]"]
 
 
+def test_follow_up_that_renews_no_lease_needs_only_its_own_consent(tmp_path):
+    request = request_for(tmp_path)
+    assert not answer("consent", request.for_follow_up(request.plan)).refusal
+
+
 OTHER_PLUG = [("a1", "other")]
 FOLLOW_UP = ("fault.planned", {"plan": {"fault": "reboot"}})
 
