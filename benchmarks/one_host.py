@@ -82,7 +82,7 @@ def _add_database(host: Machine) -> None:
     host.unit(
         "database.service",
         "[Unit]",
-        "Wants=web.service",  # which systemd stops with it
+        "Wants=web.service",  # Requires= stops it with the database, but never starts it
         "[Service]",
         f"ExecStartPre=sleep {STARTS_S}",
         "ExecStartPre=/usr/bin/python3 -c 'sum(i * i for i in range(10**7))'",

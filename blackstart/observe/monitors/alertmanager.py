@@ -14,7 +14,7 @@ from blackstart.observe.monitors.model import (
     MonitorClientProtocol,
     MonitorSnapshot,
 )
-lazy from blackstart.observe.monitors.promql import seconds
+lazy from blackstart.observe.monitors.promql import parse_seconds
 
 _COUNTERS = {
     "attempts": "alertmanager_notifications_total",
@@ -37,10 +37,12 @@ def read(
         for labels, value in parse_metric(bodies["metrics"], metric):
             counters[name, clean(labels["integration"])] += int(value)
 
-    def longest(setting: str, default_s: float) -> float:
+    def longest_setting_s(setting: str, default_s: float) -> float:
         values = re.findall(rf"(?m)^( +)(?:- )?{setting}: (\w+)$", configuration)
         is_set_at_root = any(len(indent) == 2 for indent, _ in values)
-        return max([0.0 if is_set_at_root else default_s, *(seconds(text) for _, text in values)])
+        return max(
+            [0.0 if is_set_at_root else default_s, *(parse_seconds(text) for _, text in values)]
+        )
 
     return MonitorSnapshot(
         server=client.server,
@@ -61,8 +63,8 @@ def read(
             clean(name.strip("'\"")): tuple(re.findall(r"(?m)^  (\w+)_configs:", body))
             for name, body in re.findall(r"(?m)^- name: (.+)\n((?: .*\n|\n)*)", configuration)
         },
-        group_wait_s=longest("group_wait", MonitorSnapshot.group_wait_s),
-        group_interval_s=longest("group_interval", MonitorSnapshot.group_interval_s),
+        group_wait_s=longest_setting_s("group_wait", MonitorSnapshot.group_wait_s),
+        group_interval_s=longest_setting_s("group_interval", MonitorSnapshot.group_interval_s),
     )
 
 

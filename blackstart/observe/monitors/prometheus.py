@@ -240,7 +240,7 @@ class _PrometheusReplyParser:
             port=port,
             is_probe=bool(results) or is_slow_probe,
             samples=tuple((at, states.get(at)) for at in sorted(scrapes)),
-            interval_s=promql.seconds(target.get("scrapeInterval", "1m")),
+            interval_s=promql.parse_seconds(target.get("scrapeInterval", "1m")),
             reason=clean(target["lastError"])
             or self._probe_reason(probes[-1]["metric"] if probes else labels),
         )

@@ -28,7 +28,7 @@ _AGE_LIMIT = re.compile(rf"{_AGE}((?:/\d+)*)([<>])=?({_CONSTANT})")
 _TIME_LIMIT = re.compile(rf"[\w:]+([<>])=?time-({_CONSTANT})")
 
 
-def seconds(text: str) -> float:
+def parse_seconds(text: str) -> float:
     """Parse a number of seconds, or a duration such as ``1h30m``. Raises ``ValueError``."""
     if not re.fullmatch(r"(?:\d+(?:ms|[smhdwy]))+", text):
         return float(text)
@@ -72,7 +72,7 @@ def memory(query: str) -> tuple[float | None, bool]:
         return None, False
     try:
         window_s = sum(
-            max(map(seconds, re.findall(pattern, bare)), default=0.0)
+            max(map(parse_seconds, re.findall(pattern, bare)), default=0.0)
             for pattern in (r"\[([^\]:]+)\]", r"\[([^\]:]+):", r"\boffset (\S[\w.]*)")
         )
         clauses = re.split(r"\b(?:and|or|unless)\b", re.sub(r"\[[^\]]*\]| offset \w+", "", bare))
@@ -97,4 +97,4 @@ def _age_limit(clause: str) -> tuple[float, bool]:
     else:
         raise ValueError(clause)
     is_uptime = re.search("(?i)uptime|boot_time|start_time", clause)
-    return math.prod(map(seconds, re.split("[*/]", factors))), matches_old and not is_uptime
+    return math.prod(map(parse_seconds, re.split("[*/]", factors))), matches_old and not is_uptime

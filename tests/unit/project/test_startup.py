@@ -36,10 +36,10 @@ assert before > count() == 0
 """
 
 
-def modules_of_each_process(directory, *arguments):
+def modules_of_each_process(directory, *arguments, exit_codes=(0, 1)):
     command = [sys.executable, "-c", RECORDER, *arguments]
     result = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
-    assert result.returncode in (0, 1, 3), result.stdout + result.stderr
+    assert result.returncode in exit_codes, result.stdout + result.stderr
     return [set(file.read_text().split()) for file in directory.glob("modules-*")]
 
 
@@ -55,7 +55,8 @@ def test_simulated_drill_loads_at_most_650_modules_and_no_twin_or_rehearsal(tmp_
 def test_verify_does_not_load_the_engine_of_drills(tmp_path):
     site = "site: lab\ndomain: lab.test\nssh: none\nnodes: {box: {address: 127.0.0.9}}\n"
     (tmp_path / "site.yaml").write_text(site)
-    loaded = set().union(*modules_of_each_process(tmp_path, "verify", "--inventory=site.yaml"))
+    processes = modules_of_each_process(tmp_path, "verify", "--inventory=site.yaml", exit_codes=[3])
+    loaded = set().union(*processes)
     assert "blackstart.plugin.checks" in loaded
     assert "blackstart.drills.engine" not in loaded
 

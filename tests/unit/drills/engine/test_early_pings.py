@@ -69,7 +69,7 @@ def test_no_probe_starts_early_if_one_would_reach_a_service():
 def test_pings_run_during_the_gate_and_stop_if_it_refuses(tmp_path, monkeypatch):
     recordings = []
 
-    def start(recording):  # simulated probes are no pings
+    def start(recording):  # the real method starts no simulated probes
         recordings.append(recording)
         recording.start()
 

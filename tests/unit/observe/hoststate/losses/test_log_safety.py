@@ -76,6 +76,19 @@ def test_errors_of_checkers_and_commands_lose_an_echoed_value(tmp_path):
     assert outputs["test"].error == f"exit 3: {expected}"
 
 
+def test_message_of_a_helper_that_journald_gave_no_unit_is_the_cause(tmp_path):
+    journalctl = """case $* in
+        *--unit=*) echo '[ 2.0] systemd[1]: Failed to listen on sockets: Input/output error' ;;
+        *UNIT=app.socket*) echo '[ 1.0] (sd-listen)[7]: Cannot assign requested address' ;; esac"""
+    for name, body in {"journalctl": journalctl, "systemctl": ":"}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
+        (tmp_path / name).chmod(0o755)
+    command = ["/bin/sh", "-c", logs.log_script("app.socket", state())]
+    lines = subprocess.check_output(command, env={"PATH": tmp_path}, text=True).splitlines()
+    cause = logs.best_line(logs.messages(lines, of_unit=True))
+    assert cause == "(sd-listen): Cannot assign requested address"
+
+
 def test_log_line_with_a_control_character_is_quoted_as_text(tmp_path):
     journalctl = """case $* in *--all*) printf '[ 1.0] app[7]: error: no\\007 disk\\n' ;;
         *) echo '[ 1.0] app[7]: [100B blob data]' ;; esac"""
