@@ -72,7 +72,8 @@ def wait_until(host, script):
 
 
 def wait_for_second_half(host):
-    wait_until(host, f"! systemctl is-active {UNIT}")
+    # is-active also fails while the unit starts, and while ExecStopPost= removes its file.
+    wait_until(host, f"systemctl is-active {UNIT} | grep -qx inactive")
 
 
 def read_only_attempt(host):
