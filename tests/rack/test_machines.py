@@ -185,5 +185,6 @@ def test_rack_reset_restores_all_machines() -> None:
     assert status()["healthy"]
     assert rack("ssh", "pve1", "--", "test -e /root/drift", check=False).returncode == 1
     for machine in PVE.machines:
-        behind = time.time() - float(on(machine.name, "date +%s.%N"))
-        assert -2 < behind < 5, machine.name
+        asked_at = time.time()
+        clock = float(on(machine.name, "date +%s.%N"))
+        assert asked_at - 5 < clock < time.time() + 2, machine.name
