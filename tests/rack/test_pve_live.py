@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 import requests
-from proxmoxer import ProxmoxAPI
+from proxmoxer import ProxmoxAPI, ResourceException
 from proxmoxer.tools import Tasks
 
 from blackstart.practice.rack.standins.pve.shipping import (
@@ -114,13 +114,15 @@ def test_a_guest_is_stopped_and_started_through_the_other_node(proxmox: ProxmoxA
         assert Tasks.blocking_status(proxmox, upid, timeout=120)["exitstatus"] == "OK"
         assert container.status.current.get()["status"] == wanted
     print(f"app1 shut down and started again in {time.monotonic() - began:.0f} s")
-    eventually(
-        lambda: (
-            str(app1.address)
-            in {i.get("inet", "/").split("/")[0] for i in container.interfaces.get()}
-        ),
-        120,
-    )
+
+    def has_its_address() -> bool:
+        try:
+            interfaces = container.interfaces.get()
+        except ResourceException:  # Its init has not started yet.
+            return False
+        return str(app1.address) in {nic.get("inet", "/").split("/")[0] for nic in interfaces}
+
+    eventually(has_its_address, 120)
 
 
 def test_writes_and_deletions_in_etc_pve_replicate_to_the_other_node() -> None:
