@@ -1,6 +1,7 @@
 """Tests of restart drills of DHCP: nodes that renew, the summary, and a server that stays away."""
 
 from dataclasses import replace
+from functools import partial
 
 import pytest
 import yaml
@@ -21,6 +22,8 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.drill.terminal import brief_result_lines
+from blackstart.reports.findings.store import load_current_findings
+from blackstart.verify.verification.earlier_losses import judge_earlier_losses
 from tests.support.drills.fault_families import CASES
 from tests.support.drills.harness import Harness
 from tests.support.drills.maas_scenarios import reasons, site
@@ -181,3 +184,21 @@ def test_drill_reports_a_changed_offer(tmp_path, options, verdict, text):
     assert harness.run(RESTART) == verdict
     assert text in output(harness)
     assert not harness.open()
+
+
+@pytest.mark.parametrize("lost", [{"routers": ()}, {"search_domains": ()}])
+def test_retest_is_unproven_until_a_lost_option_is_offered_again(tmp_path, lost):
+    harness = harness_of(tmp_path, site())
+    judge = partial(judge_earlier_losses, harness.drills)
+    harness.drill = partial(harness.drill, judge_earlier_losses=judge)
+    with_offers_after_the_fault(
+        harness, {"dhcp_offer_details": {"lan": offer("10.0.0.103", **lost)}}
+    )
+
+    def count_findings():
+        return len(load_current_findings(harness.drills, site().site).open_findings)
+
+    assert (harness.run(RESTART, name="first"), count_findings()) == ("fail", 1)
+    assert (harness.run(RESTART, name="second"), count_findings()) == ("unproven", 1)
+    harness.is_broken = False
+    assert (harness.run(RESTART, name="third"), count_findings()) == ("pass", 0)

@@ -25,7 +25,10 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.snapshots.facts import SiteFacts
 
-_OPTIONS = {OFFERED_DNS: (NAME_SERVERS, SEARCH_DOMAINS), OFFERED_ROUTES: (ROUTER, MASK, ROUTES)}
+OPTIONS_BY_INVARIANT = {
+    OFFERED_DNS: (NAME_SERVERS, SEARCH_DOMAINS),
+    OFFERED_ROUTES: (ROUTER, MASK, ROUTES),
+}
 
 
 def changes_by_server(
@@ -43,7 +46,7 @@ def judge_offers(evidence: DrillEvidence) -> Iterator[Judgement]:
     """Yield both invariants' judgements for each DHCP server whose offers can be compared."""
     changes = changes_by_server(evidence.inventory, evidence.before, evidence.after)
     for server in changes:
-        for name, options in _OPTIONS.items():
+        for name, options in OPTIONS_BY_INVARIANT.items():
             relevant = [change for change in changes[server] if change.option in options]
             yield _judge(TargetFindingCollector(name, server), evidence, relevant)
 

@@ -14,6 +14,7 @@ from blackstart.model.faults.parameters import Value
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.removed_services import RemovedServices
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.forecast.model import PastDrill
@@ -186,9 +187,9 @@ class DrillOptions:
     named: bool = True
     gate: Gate | None = None
     known_failures: Callable[[], Sequence[Finding]] = tuple
-    judge_earlier_losses: Callable[[SiteDrivers, Sequence[FaultPlan]], Iterable[Judgement]] = (
-        lambda *_: ()
-    )
+    judge_earlier_losses: Callable[
+        [SiteDrivers, Sequence[FaultPlan], SiteFacts], Iterable[Judgement]
+    ] = lambda *_: ()
     confirm: Callable[[str], bool] | None = None
     settings: Mapping[str, Value] = field(default_factory=dict)
     duration: float | Literal["auto"] | None = None

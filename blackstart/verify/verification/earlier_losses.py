@@ -5,12 +5,17 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.invariants.dhcp_offers_work import OPTIONS_BY_INVARIANT
 from blackstart.drivers.base import SiteDrivers
+from blackstart.errors import JournalError
+from blackstart.model.network.offer_changes import offer_changes, offer_path
 from blackstart.model.results.fixes import Fix
 from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.hoststate.diagnosing.assessment import assess_in_place
+from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.findings.drill_losses import concerns_any, stored_states
 from blackstart.reports.findings.drill_runs import read_summary, stored_plans
 from blackstart.reports.findings.tracked_finding import TrackedFinding
@@ -20,16 +25,20 @@ from blackstart.verify.verification.rereading import read_items
 
 
 def judge_earlier_losses(
-    drills: Path, site: SiteDrivers, plans: Sequence[FaultPlan]
+    drills: Path, site: SiteDrivers, plans: Sequence[FaultPlan], facts: SiteFacts
 ) -> Iterator[Judgement]:
     """Yield an unproven result for each open loss that the plans affect, unless it works now."""
     inventory, today = site.inventory, datetime.fromtimestamp(site.clock.wall(), UTC).date()
-    findings = [
+    affected = [
         finding
         for finding in SiteStateStore(inventory, drills).expected_items()
-        if finding.claim == CAME_BACK and not finding.details.works
+        if finding.claim in (CAME_BACK, *OPTIONS_BY_INVARIANT) and not finding.details.works
         if any(_affects(plan, finding, drills) for plan in plans)
-        if _is_expected(finding, drills, inventory, today)
+    ]
+    findings = [
+        finding
+        for finding in affected
+        if finding.claim == CAME_BACK and _is_expected(finding, drills, inventory, today)
     ]
     readings = read_items(site, drills, findings)
     for finding in findings:
@@ -37,14 +46,42 @@ def judge_earlier_losses(
         if reading and reading.works:
             continue
         state = "still does not work as it did" if reading else "could not be read"
-        close = blackstart_command(f"findings close {finding.id}")
-        yield Judgement(
-            name=CAME_BACK,
-            target=finding.target,
-            verdict=Verdict.UNPROVEN,
-            reason=f"finding {finding.id} is open, and its item {state}: {finding.problem}",
-            path=finding.item,
-        ).with_fix(Fix.advice(f"repair it, and repeat the drill; if it is intended: {close}"))
+        yield _unproven(finding, finding.item, f"its item {state}: {finding.problem}")
+    for finding in affected:
+        if finding.claim != CAME_BACK and not finding.acceptance_reason(inventory, today):
+            yield from _judge_offer(finding, drills, site, facts)
+
+
+def _judge_offer(
+    finding: TrackedFinding, drills: Path, site: SiteDrivers, facts: SiteFacts
+) -> Iterator[Judgement]:
+    """Compare a DHCP server's offer with the one from before the drill that found a loss."""
+    server = finding.target
+    try:
+        before = read_directory(drills / finding.details.drill).facts_before
+    except JournalError:
+        return
+    old = before.dhcp_offer_details.get(server) if before else None
+    new = facts.dhcp_offer_details.get(server)
+    if old is None or new is None:
+        return
+    if site.offer_tester is not None:
+        new = site.offer_tester.test_change(old, new)
+    for change in offer_changes(site.inventory, server, old, new, facts.taken_at):
+        is_lost = change.verdict is not Verdict.PASS
+        if is_lost and change.option in OPTIONS_BY_INVARIANT[finding.claim]:
+            yield _unproven(finding, offer_path(server, change.option), change.describe(server))
+
+
+def _unproven(finding: TrackedFinding, path: str, problem: str) -> Judgement:
+    close = blackstart_command(f"findings close {finding.id}")
+    return Judgement(
+        name=finding.claim,
+        target=finding.target,
+        verdict=Verdict.UNPROVEN,
+        reason=f"finding {finding.id} is open, and {problem}",
+        path=path,
+    ).with_fix(Fix.advice(f"repair it, and repeat the drill; if it is intended: {close}"))
 
 
 def _affects(plan: FaultPlan, finding: TrackedFinding, drills: Path) -> bool:

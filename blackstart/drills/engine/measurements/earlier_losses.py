@@ -13,7 +13,8 @@ class EarlierLossReporter(Measurement):
     def judge(self, evidence: DrillEvidence) -> Iterator[Judgement]:
         """Yield each that does not work, unless this drill has reported the same item."""
         reported = {judgement.path for judgement in self.log.verdicts}
-        for judgement in self.drill.options.judge_earlier_losses(self.site, self.drill.plans):
+        judge = self.drill.options.judge_earlier_losses
+        for judgement in judge(self.site, self.drill.plans, evidence.after):
             if judgement.path not in reported:
                 reported.add(judgement.path)
                 yield judgement
