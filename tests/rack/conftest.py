@@ -1,5 +1,6 @@
 """Start the rack for each file of tests, and select the cases of sweeps. Needs root."""
 
+import math
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -9,10 +10,11 @@ from blackstart import __version__
 from blackstart.connect.wiring import connect
 from blackstart.drivers.base import SiteDrivers
 from blackstart.loader.inventory import load
+from blackstart.pace import longer_timeouts
 from blackstart.practice.rack import enter
 from blackstart.practice.rack.topology import MAIN, QUICK
 from tests.support.rack import sweeps
-from tests.support.rack.command import COLD_S, rack, status
+from tests.support.rack.command import COLD_S, rack, slowness, status
 from tests.support.rack.drills import INVENTORY, DrillRoom
 from tests.support.rack.network_namespace import rack_network
 from tests.support.rack.small_sites import demo_inventory
@@ -147,3 +149,10 @@ def site(inside: None, secrets: Path) -> Iterator[SiteDrivers]:
     """Return the drivers for the rack."""
     with connect(load(INVENTORY), rack_secrets=secrets) as connected:
         yield connected
+
+
+@pytest.fixture
+def slow_timeouts(up: None) -> Iterator[None]:
+    """Scale this process's timeouts to the rack's speed, as blackstart's commands do."""
+    with longer_timeouts({"rack": math.ceil(slowness())}):
+        yield

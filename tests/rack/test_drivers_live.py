@@ -43,6 +43,7 @@ def missing(facts: SiteFacts) -> list[str]:
     return found + (list(unknown("cluster", cluster)) if cluster else ["no cluster"])
 
 
+@pytest.mark.usefixtures("slow_timeouts")
 def test_drivers_read_every_fact_of_a_healthy_rack(site: SiteDrivers) -> None:
     began = time.monotonic()
     facts = site.facts()
