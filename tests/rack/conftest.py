@@ -131,8 +131,8 @@ def demo_room(reset_afterwards: None, tmp_path: Path) -> DrillRoom:
 
 @pytest.fixture(scope="module")
 def inside(up: None) -> Iterator[None]:
-    """Move this process into the rack's network."""
-    with rack_network():
+    """Move this process into the rack's network, and scale its timeouts to the rack's speed."""
+    with rack_network(), longer_timeouts({"rack": math.ceil(slowness())}):
         yield
 
 
@@ -149,10 +149,3 @@ def site(inside: None, secrets: Path) -> Iterator[SiteDrivers]:
     """Return the drivers for the rack."""
     with connect(load(INVENTORY), rack_secrets=secrets) as connected:
         yield connected
-
-
-@pytest.fixture
-def slow_timeouts(up: None) -> Iterator[None]:
-    """Scale this process's timeouts to the rack's speed, as blackstart's commands do."""
-    with longer_timeouts({"rack": math.ceil(slowness())}):
-        yield

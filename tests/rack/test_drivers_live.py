@@ -15,6 +15,7 @@ from blackstart.drivers.testinfra_host import as_testinfra
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut
 from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.pace import normal_timeouts
 from tests.support.rack.unknown_facts import unknown
 
 COMMAND_S = 30.0
@@ -43,7 +44,6 @@ def missing(facts: SiteFacts) -> list[str]:
     return found + (list(unknown("cluster", cluster)) if cluster else ["no cluster"])
 
 
-@pytest.mark.usefixtures("slow_timeouts")
 def test_drivers_read_every_fact_of_a_healthy_rack(site: SiteDrivers) -> None:
     began = time.monotonic()
     facts = site.facts()
@@ -92,7 +92,7 @@ def test_testinfra_runs_commands_on_a_rack_machine(site: SiteDrivers) -> None:
 
 
 def test_hung_remote_command_is_killed_on_the_machine_after_its_timeout(site: SiteDrivers) -> None:
-    with pytest.raises(TimedOut):
+    with normal_timeouts(), pytest.raises(TimedOut):
         site.runner.run("nas1", "sleep 543.21", timeout_s=3)
     gone = site.runner.run("nas1", "pgrep -f '[s]leep 543.21'", timeout_s=COMMAND_S)
     assert gone.exit_code == 1
@@ -163,7 +163,8 @@ def test_fact_collection_reports_hung_nfs_mounts_without_hanging_when_the_nas_is
     site.runner.run("pve1", way.format("add"), timeout_s=COMMAND_S)
     try:
         began = time.monotonic()
-        seen = answering()
+        with normal_timeouts():
+            seen = answering()
         took = time.monotonic() - began
     finally:
         undone = site.runner.run("pve1", way.format("del"), timeout_s=COMMAND_S)

@@ -75,7 +75,6 @@ def test_maas_driver_reads_all_facts_from_the_rack(maas: MaasDriver) -> None:
     assert {services["dhcpd"], services["dns_rack"], services["rackd"]} == {"running"}
 
 
-@pytest.mark.usefixtures("slow_timeouts")
 def test_healthy_rack_has_no_address_finding_except_the_accepted_single_dhcp_server(
     site: SiteDrivers,
 ) -> None:
