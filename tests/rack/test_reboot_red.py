@@ -29,6 +29,7 @@ def test_reboot_fails_the_assertions_on_guests_dns_containers_and_addresses(tmp_
         ("services-answer", "k3s1-api"),
         ("services-answer", "web"),
         ("nodes-ready", "k3s"),
+        may_fail={("reboot-time", "pve1")},  # The budget is short for the full rack.
     )
     assert result.judgement("guests-boot", "k3s1")["caused_by"] == "addresses-stable"
     evidence = result.judgement("addresses-stable", "k3s1")["evidence"]

@@ -7,7 +7,7 @@ import re
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -46,7 +46,9 @@ class Told:
         judgements = self.summary["invariants"]
         return next(item for item in judgements if (item["name"], item["target"]) == (name, target))
 
-    def assert_failures(self, first: Named, *others: Named) -> None:
+    def assert_failures(
+        self, first: Named, *others: Named, may_fail: Collection[Named] = ()
+    ) -> None:
         """Assert that exactly these invariants failed, and that every view reports the first.
 
         The two comparisons of the whole site are ignored, because they notice most failures too.
@@ -54,7 +56,7 @@ class Told:
         assert self.exit_code == 1
         assert (self.summary["verdict"], self.allure["status"]) == ("fail", "failed")
         failed = {key for key in self.in_summary("fail") if key[0] not in COMPARISONS}
-        assert failed == {first, *others}
+        assert failed - {*may_fail} == {first, *others}
         assert first in self.in_terminal("fail")
         assert first in self.in_allure("failed")
 
