@@ -126,15 +126,19 @@ class Room:
 
     def drills(self, point: str) -> Path:
         """Where the point's drill keeps its journal."""
-        return self.directory / "drills" / point
+        return self.directory / point / "reports/drills"
 
     def harness(self, test: str, point: str, step: str | None) -> subprocess.Popen[str]:
         """Start a drill as a person does, in a session of its own; it dies at ``step``."""
-        drill = ["pytest", f"scenarios/{test}"] if ".py" in test else ["blackstart", *test.split()]
+        if ".py" in test:
+            drill, directory = ["pytest", f"scenarios/{test}"], ROOT
+        else:  # A command stores the rack's drills below its working directory.
+            drill, directory = ["blackstart", *test.split()], self.directory / point
+            directory.mkdir(exist_ok=True)
         site = ["--inventory", str(self.inventory_file), "--arm", self.inventory.site]
         words = [sys.executable, "-m", *drill, *site]
         options = ["--drills", str(self.drills(point)), NO_GATE]
-        environment = dict(os.environ)
+        environment = os.environ | {"PYTHONPATH": str(ROOT)}
         if step is not None:
             options += ["-p", "tests.support.rack.kill_at"]
             environment[kill_at.VARIABLE] = step
@@ -142,7 +146,7 @@ class Room:
         with self.directory.joinpath(f"{point}.log").open("w") as log:
             return subprocess.Popen(
                 words,
-                cwd=ROOT,
+                cwd=directory,
                 env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
