@@ -73,7 +73,7 @@ def wait_until(host, script):
 
 def wait_for_second_half(host):
     # is-active also fails while the unit starts, and while ExecStopPost= removes its file.
-    wait_until(host, f"systemctl is-active {UNIT} | grep -qx inactive")
+    wait_until(host, f"systemctl is-active {UNIT} | grep -qxE 'inactive|failed'")
 
 
 def read_only_attempt(host):
