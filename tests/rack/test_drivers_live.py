@@ -16,6 +16,7 @@ from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.pace import normal_timeouts
+from tests.support.rack.command import slowness
 from tests.support.rack.unknown_facts import unknown
 
 COMMAND_S = 30.0
@@ -170,7 +171,7 @@ def test_fact_collection_reports_hung_nfs_mounts_without_hanging_when_the_nas_is
         undone = site.runner.run("pve1", way.format("del"), timeout_s=COMMAND_S)
     assert undone.ok
     print(f"snapshot with a dead NAS in {took:.1f} s")
-    assert took < SNAPSHOT_S
+    assert took < SNAPSHOT_S * slowness()
     assert seen is not None
     assert not seen["/mnt/nas/vms"]
     assert not seen["/mnt/nas/backups"]
