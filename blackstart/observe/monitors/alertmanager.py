@@ -24,7 +24,7 @@ _COUNTERS = {
 }
 
 
-def read(
+def read_snapshot(
     client: MonitorClientProtocol, _previous: MonitorSnapshot | None, _since: float
 ) -> MonitorSnapshot:
     """Read the server. Its configuration has the receivers' URLs, so only names are kept."""
@@ -38,10 +38,10 @@ def read(
             counters[name, clean(labels["integration"])] += int(value)
 
     def longest_setting_s(setting: str, default_s: float) -> float:
-        values = re.findall(rf"(?m)^( +)(?:- )?{setting}: (\w+)$", configuration)
-        is_set_at_root = any(len(indent) == 2 for indent, _ in values)
+        settings = re.findall(rf"(?m)^( +)(?:- )?{setting}: (\w+)$", configuration)
+        is_set_at_root = any(len(indent) == 2 for indent, _ in settings)
         return max(
-            [0.0 if is_set_at_root else default_s, *(parse_seconds(text) for _, text in values)]
+            [0.0 if is_set_at_root else default_s, *(parse_seconds(text) for _, text in settings)]
         )
 
     return MonitorSnapshot(
@@ -54,7 +54,7 @@ def read(
                 clean(alert["labels"].get("alertname", "")),
                 alert["labels"].get("instance", ""),
                 tuple(clean(receiver["name"]) for receiver in alert["receivers"]),
-                _suppression(alert["status"]),
+                _describe_suppression(alert["status"]),
             )
             for alert in json.loads(bodies["alerts"])
         ],
@@ -68,7 +68,7 @@ def read(
     )
 
 
-def _suppression(status: dict[str, object]) -> str:
+def _describe_suppression(status: dict[str, object]) -> str:
     causes = {"silencedBy": "a silence", "inhibitedBy": "another alert", "mutedBy": "a mute time"}
     return next((cause for key, cause in causes.items() if status.get(key)), "")
 

@@ -46,7 +46,7 @@ _HOST_LABELS = ("host", "hostname", "node", "nodename", "monitor_hostname", "mon
 _SELECTOR_LABEL = "blackstart_selector"
 
 
-def read(
+def read_snapshot(
     client: MonitorClientProtocol, _previous: MonitorSnapshot | None, since: float
 ) -> MonitorSnapshot:
     """Read the server. Only a range query returns the times at which samples were taken."""

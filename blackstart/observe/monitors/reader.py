@@ -35,9 +35,9 @@ from blackstart.observe.monitors.model import (
 from blackstart.observe.monitors.probe.main import LOCAL, PROGRAMS
 
 VENDORS: dict[str, MonitorBackendProtocol] = {
-    "prometheus": prometheus.read,
-    "alertmanager": alertmanager.read,
-    "uptime-kuma": uptime_kuma.read,
+    "prometheus": prometheus.read_snapshot,
+    "alertmanager": alertmanager.read_snapshot,
+    "uptime-kuma": uptime_kuma.read_snapshot,
 }
 PROBE = "blackstart.observe.monitors.probe"
 _CANDIDATES = (*PROGRAMS, "node")

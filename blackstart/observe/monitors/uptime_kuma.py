@@ -29,7 +29,7 @@ _DOWN, _UP, _MAINTENANCE = 0, 1, 3
 _URL_TYPES = ("http", "keyword", "json-query", "real-browser", "websocket-upgrade")
 
 
-def read(
+def read_snapshot(
     client: MonitorClientProtocol, previous: MonitorSnapshot | None, _since: float
 ) -> MonitorSnapshot:
     """Read the server, and continue the samples of the ``previous`` read."""

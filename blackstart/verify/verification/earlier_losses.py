@@ -35,13 +35,13 @@ def judge_earlier_losses(
         if finding.claim in (CAME_BACK, *OPTIONS_BY_INVARIANT) and not finding.details.works
         if any(_affects(plan, finding, drills) for plan in plans)
     ]
-    findings = [
+    host_losses = [
         finding
         for finding in affected
         if finding.claim == CAME_BACK and _is_expected(finding, drills, inventory, today)
     ]
-    readings = read_items(site, drills, findings)
-    for finding in findings:
+    readings = read_items(site, drills, host_losses)
+    for finding in host_losses:
         reading = readings.get(finding.id)
         if reading and reading.works:
             continue

@@ -35,7 +35,7 @@ def read_results(targets, *samples):
         return {key: json.dumps({"data": data.get(key, {"result": []})}) for key in paths}
 
     client = SimpleNamespace(get=get, server=MonitoringServer(kind="prometheus"))
-    checks = prometheus.read(client, None, time.time()).checks.values()
+    checks = prometheus.read_snapshot(client, None, time.time()).checks.values()
     return [(*check.hosts, check.samples[-1][1]) for check in checks]
 
 
@@ -69,5 +69,5 @@ def test_uptime_kuma_monitor_names_only_a_host_that_it_connects_to(kind, hosts):
     labels = f'monitor_name="a",monitor_type="{kind}",monitor_hostname="nas.lan",monitor_port="53"'
     bodies = {"": f"# TYPE monitor_status gauge\nmonitor_status{{{labels}}} 1"}
     client = SimpleNamespace(get=lambda _: bodies, server=MonitoringServer(kind="uptime-kuma"))
-    (check,) = uptime_kuma.read(client, None, 0).checks.values()
+    (check,) = uptime_kuma.read_snapshot(client, None, 0).checks.values()
     assert check.hosts == hosts
